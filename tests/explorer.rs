@@ -4,6 +4,7 @@
 mod action;
 mod history;
 mod locks;
+mod observer;
 mod plan;
 mod registry;
 mod run;
@@ -56,7 +57,7 @@ fn explore(seed: u64, operations: usize) -> bool {
         return true;
     }
     let began = Instant::now();
-    let mut run = Run::new(plan.size, old_binary.filter(|_| plan.upgrades));
+    let mut run = Run::new(&plan, old_binary.filter(|_| plan.upgrades));
     let failure = match catch_unwind(AssertUnwindSafe(|| run.execute(&plan.actions))) {
         Ok(Ok(summary)) => {
             report(&format!("seed {seed} passed in {:.0?}: {summary}", began.elapsed()));

@@ -1,6 +1,7 @@
 //! The steps of a plan. Nodes are indexes into the testbed.
 
 use nacre_testkit::testbed::disk::DiskFault;
+use nacre_testkit::testbed::firewall::Rule;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stop {
@@ -24,6 +25,11 @@ pub enum Fault {
     SlowLinks(usize),
     Isolated(usize),
     CutLink(usize, usize),
+    /// The packets from the first node to the second are lost.
+    CutDirection(usize, usize),
+    Blocked(Rule),
+    /// A rule, and the same for the connections that are opened in the opposite direction.
+    BlockedBothWays(Rule),
     /// The node can open connections, but receives none.
     Firewalled(usize),
     Disk(usize, DiskFault),
@@ -61,6 +67,8 @@ pub enum Action {
     Recover(usize),
     /// The node's next start uses the binary under test.
     Upgrade(usize),
+    /// Sets the number of shards for the node's next starts.
+    SetShards(usize, usize),
     /// Runs a membership command on a node, without waiting for its result.
     Request(usize, Change),
     /// Repeats a membership command on a node until it is accepted or has taken effect.
@@ -74,6 +82,8 @@ pub enum Action {
     Inject(Fault),
     /// Ends all faults, and restarts the nodes that they stopped or latched.
     Heal,
+    /// Injects network faults, checks what each node serves while they last, and heals them.
+    Observe(Vec<Fault>),
     /// Stops running nodes and starts them again with the same settings.
     Interrupt(Victim, Stop),
     /// Sets a node's wall clock this many seconds off the true time, whether it runs or not.
@@ -98,7 +108,9 @@ pub enum Action {
     /// `nacre status` exits 1 on the node.
     AwaitAlert(usize),
     AwaitExit(usize),
-    /// The node reports the cluster version of the old binary.
+    /// Every member accepts a new token from every member.
+    AwaitTokens,
+    /// The node reports no cluster version that the old binary does not support.
     ExpectOldVersion(usize),
     /// The node reports the highest cluster version that it supports.
     AwaitNewVersion(usize),

@@ -4,6 +4,8 @@
 //! because they end. Data is destroyed on one member at a time, with a healthy cluster in between,
 //! unless a disaster recovery runbook follows.
 
+mod partial;
+
 use crate::explorer::action::Action::{self, *};
 use crate::explorer::action::{Change, Fault, Stop, Victim};
 use nacre_testkit::random::Random;
@@ -13,6 +15,8 @@ const MEMBERS_MIN: usize = 3;
 const MEMBERS_MAX: usize = 5;
 /// Seeds that are a multiple of this begin on the old binary.
 const UPGRADE_EVERY: u64 = 5;
+/// From this seed on, plans have partial network faults, wrong clocks and unequal shard counts.
+const FIRST_PARTIAL_SEED: u64 = 1_001;
 /// Offsets of a clock from the true time. All but zero exceed the lease of a lock.
 const CLOCK_SHIFTS_S: [i64; 7] = [0, -5, 5, -90, 90, -3_600, 3_600];
 
@@ -21,6 +25,7 @@ pub struct Plan {
     /// Nodes at the bootstrap.
     pub size: usize,
     pub upgrades: bool,
+    pub has_partial_faults: bool,
     pub actions: Vec<Action>,
 }
 
@@ -29,22 +34,30 @@ impl Plan {
         let mut random = Random::new(seed);
         let size = if random.below(8) == 0 { MEMBERS_MAX } else { MEMBERS_MIN };
         let members = (0..size).collect();
-        let mut generator = Generator { random, members, nodes: size, actions: Vec::new() };
+        let (has_partial_faults, actions) = (seed >= FIRST_PARTIAL_SEED, Vec::new());
+        let mut generator = Generator { random, has_partial_faults, members, nodes: size, actions };
         let upgrades = seed.is_multiple_of(UPGRADE_EVERY);
         generator.bootstrap(upgrades);
         if upgrades {
             generator.upgrade();
         }
-        for _ in usize::from(upgrades)..operations {
-            generator.operation();
+        for index in 0..operations.saturating_sub(upgrades.into()) {
+            generator.operation(index);
         }
-        generator.skew_clocks(size);
-        Self { size, upgrades, actions: generator.actions }
+        // A clock that was ahead weakens the check of `lastRefTime`.
+        if !has_partial_faults || generator.one_in(2) {
+            generator.skew_clocks(size);
+        }
+        if has_partial_faults {
+            generator.vary_shards();
+        }
+        Self { size, upgrades, has_partial_faults, actions: generator.actions }
     }
 }
 
 struct Generator {
     random: Random,
+    has_partial_faults: bool,
     /// The membership once the current operation has completed.
     members: Vec<usize>,
     /// Nodes created so far.
@@ -90,12 +103,15 @@ impl Generator {
         SleepMs(self.random.below(max_ms))
     }
 
-    /// A fault of any node in `nodes`. Only `bystanders`, which the operation neither starts nor
+    /// Faults of any node in `nodes`. Only `bystanders`, which the operation neither starts nor
     /// stops, may be down or paused.
-    fn fault(&mut self, nodes: &[usize], bystanders: &[usize]) -> Fault {
+    fn faults(&mut self, nodes: &[usize], bystanders: &[usize]) -> Vec<Fault> {
         let at = self.below(nodes.len());
         let (node, peer) = (nodes[at], nodes[(at + 1) % nodes.len()]);
-        match self.below(if bystanders.is_empty() { 8 } else { 11 }) {
+        if self.has_partial_faults && self.one_in(2) {
+            return self.partial_fault(node, peer);
+        }
+        let fault = match self.below(if bystanders.is_empty() { 8 } else { 11 }) {
             0 => Fault::SlowNetwork,
             1 => Fault::SlowLinks(node),
             2 => Fault::Isolated(node),
@@ -106,7 +122,8 @@ impl Generator {
             7 => Fault::Disk(node, self.pick(&[DiskFault::SyncError, DiskFault::NoSpace])),
             8 => Fault::Paused(self.pick(bystanders)),
             _ => Fault::Down(self.pick(bystanders)),
-        }
+        };
+        vec![fault]
     }
 }
 
@@ -138,8 +155,8 @@ impl Generator {
             members.iter().copied().filter(|node| !bystanders.contains(node)).collect();
         let (has_fault, interruptions) = (!self.one_in(3), self.pick(&[0, 1, 1, 2]));
         if has_fault {
-            let (at, fault) = (self.below(steps.len()), self.fault(&members, bystanders));
-            steps.insert(at, Inject(fault));
+            let (at, faults) = (self.below(steps.len()), self.faults(&members, bystanders));
+            steps.splice(at..at, faults.into_iter().map(Inject));
         }
         for _ in 0..interruptions {
             let victim = match self.below(6) {
@@ -224,8 +241,12 @@ impl Generator {
         ("faulty member", Self::faulty_member),
     ];
 
-    fn operation(&mut self) {
-        let (name, emit) = self.pick(Self::OPERATIONS);
+    fn operation(&mut self, index: usize) {
+        let (name, emit) = match (self.has_partial_faults, index % 3) {
+            (true, 0) => Self::NETWORK_FAULT,
+            (true, 1) if self.one_in(2) => Self::WRONG_CLOCK,
+            _ => self.pick(Self::OPERATIONS),
+        };
         self.push([Begin(name)]);
         emit(self);
         self.converge();
@@ -445,5 +466,16 @@ fn two_hundred_seeds_are_reproducible_and_cover_every_operation() {
     for name in Generator::OPERATIONS.iter().map(|(name, _)| *name).chain(["upgrade"]) {
         let count = plans.iter().filter(|plan| plan.actions.contains(&Begin(name))).count();
         assert!(count >= 15, "only {count} seeds contain {name}");
+    }
+}
+
+#[test]
+fn two_hundred_seeds_with_partial_faults_cover_each_kind() {
+    let plans = (FIRST_PARTIAL_SEED..).take(200).map(|seed| Plan::generate(seed, 3));
+    let plans: Vec<String> = plans.map(|plan| format!("{:?}", plan.actions)).collect();
+    let rules = ["Drop", "Reject", "Control", "CoreLink", "Established", "Some(New)", "BothWays"];
+    for word in rules.into_iter().chain(["CutDirection", "AwaitTokens", "SetShards(0, 3)"]) {
+        let count = plans.iter().filter(|plan| plan.contains(word)).count();
+        assert!(count >= 10, "only {count} seeds contain {word}");
     }
 }

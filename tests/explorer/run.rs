@@ -2,17 +2,20 @@
 
 mod checks;
 mod faults;
+mod partial;
 
 use crate::explorer::action::{Action, Change, Fault, Stop};
 use crate::explorer::history::Writers;
 use crate::explorer::locks::Contenders;
+use crate::explorer::observer;
+use crate::explorer::plan::Plan;
 use crate::explorer::registry::Clients;
 use crate::explorer::violation::{Invariant, Violation};
 use nacre_testkit::server::binary;
 use nacre_testkit::testbed::Testbed;
 use nacre_testkit::testbed::disk::{DiskFault, copy_directory, remove_directory};
 use rustix::process::Signal;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
@@ -38,6 +41,8 @@ pub struct Run {
     /// The membership at the last convergence.
     members: Vec<usize>,
     old_nodes: BTreeSet<usize>,
+    /// The highest cluster version that the old binary supports.
+    old_version: f64,
     may_exit: BTreeSet<usize>,
     faults: Vec<Fault>,
     /// Nodes that a fault has stopped, and that start again when it ends.
@@ -46,11 +51,20 @@ pub struct Run {
     saved_history: String,
     /// The membership command that is running.
     request: Option<Child>,
+    has_partial_faults: bool,
+    observations: usize,
+    /// Each node's `lastRefTime` at the last convergence.
+    revisions: BTreeMap<usize, u64>,
+    was_clock_ahead: bool,
 }
 
 impl Run {
-    pub fn new(size: usize, old_binary: Option<PathBuf>) -> Self {
-        let mut bed = Testbed::new(size, &["nacre.cluster.bootstrap=all"]);
+    pub fn new(plan: &Plan, old_binary: Option<PathBuf>) -> Self {
+        let mut settings = vec!["nacre.cluster.bootstrap=all"];
+        if plan.has_partial_faults {
+            settings.extend(observer::SETTINGS.into_iter().chain([partial::AUTH_SETTING]));
+        }
+        let mut bed = Testbed::new(plan.size, &settings);
         if let Some(old) = &old_binary {
             bed.nodes.iter_mut().for_each(|node| node.binary.clone_from(old));
         }
@@ -63,12 +77,17 @@ impl Run {
             cluster_id: None,
             earlier_cluster_ids: Vec::new(),
             members: Vec::new(),
-            old_nodes: (0..size).filter(|_| old_binary.is_some()).collect(),
+            old_nodes: (0..plan.size).filter(|_| old_binary.is_some()).collect(),
+            old_version: 1.0,
             may_exit: BTreeSet::new(),
             faults: Vec::new(),
             stopped_by_fault: BTreeSet::new(),
             saved_history: String::new(),
             request: None,
+            has_partial_faults: plan.has_partial_faults,
+            observations: 0,
+            revisions: BTreeMap::new(),
+            was_clock_ahead: false,
         }
     }
 
@@ -114,7 +133,7 @@ impl Run {
                 self.publish_server_list();
             }
             Action::TakeSnapshot(node) => copy_directory(&self.bed[node].data, &self.snapshot()),
-            Action::ApplySnapshot(node) => copy_directory(&self.snapshot(), &self.bed[node].data),
+            Action::ApplySnapshot(node) => self.apply_snapshot(node),
             Action::Backup(node) => self.backup(node)?,
             Action::Restore(node) => self.command(node, &["restore", &self.backup_path()])?,
             Action::Recover(node) => {
@@ -125,24 +144,20 @@ impl Run {
                 self.bed[node].binary = binary();
                 self.old_nodes.remove(&node);
             }
-            Action::Request(via, change) => {
-                let mut command = self.change_command(via, change);
-                let command = command.stdout(Stdio::null()).stderr(Stdio::null());
-                self.request = Some(command.spawn().expect("run nacre cluster"));
-            }
+            Action::SetShards(node, shards) => self.set_shards(node, shards),
+            Action::Request(via, change) => self.request(via, change),
             Action::Ensure(via, change) => self.ensure(via, change)?,
             Action::TransferLeader(node) => self.transfer_leader(node)?,
             Action::Redirect(node) => self.redirect(node)?,
-            Action::PublishLarge(node) => {
-                let content = "x".repeat(LARGE_CONFIG_BYTES);
-                self.wait(Invariant::Progress, |run| {
-                    run.bed[node].endpoint().publish("large", &content)
-                })?;
-            }
+            Action::PublishLarge(node) => self.publish_large(node)?,
             Action::Inject(fault) => self.inject(fault)?,
             Action::Heal => self.heal()?,
+            Action::Observe(ref faults) => self.observe(faults)?,
             Action::Interrupt(victim, how) => self.interrupt(victim, how)?,
-            Action::ShiftClock(node, seconds) => self.bed[node].clock.shift(seconds),
+            Action::ShiftClock(node, seconds) => {
+                self.was_clock_ahead |= seconds > 0;
+                self.bed[node].clock.shift(seconds);
+            }
             Action::SleepMs(ms) => self.sleep(Duration::from_millis(ms))?,
             Action::Outsider(node) => self.writers.history().set_outsider(node, true),
             Action::MayExit(node) => drop(self.may_exit.insert(node)),
@@ -153,6 +168,7 @@ impl Run {
             Action::AwaitUnready(node) => self.await_readiness(node, false)?,
             Action::AwaitAlert(node) => self.await_alert(node)?,
             Action::AwaitExit(node) => self.await_exit(node)?,
+            Action::AwaitTokens => self.await_tokens()?,
             Action::ExpectOldVersion(node) => self.expect_old_version(node)?,
             Action::AwaitNewVersion(node) => self.await_new_version(node)?,
             Action::Converge(ref members) => self.converge(members)?,
@@ -209,8 +225,20 @@ impl Run {
 
     fn wipe(&mut self, node: usize) {
         self.bed[node].wipe();
+        self.forget_revision(node);
         self.may_exit.remove(&node);
         self.writers.history().set_outsider(node, false);
+    }
+
+    fn set_shards(&mut self, node: usize, shards: usize) {
+        let settings = &mut self.bed[node].settings;
+        settings.retain(|setting| !setting.starts_with("nacre.shards="));
+        settings.push(format!("nacre.shards={shards}"));
+    }
+
+    fn apply_snapshot(&mut self, node: usize) {
+        copy_directory(&self.snapshot(), &self.bed[node].data);
+        self.forget_revision(node);
     }
 
     fn snapshot(&self) -> PathBuf {
@@ -243,6 +271,12 @@ impl Run {
         let mut command = self.bed[via].command(&["cluster", verb]);
         command.args(nodes.into_iter().map(|node| self.bed[node].address()));
         command
+    }
+
+    fn request(&mut self, via: usize, change: Change) {
+        let mut command = self.change_command(via, change);
+        let command = command.stdout(Stdio::null()).stderr(Stdio::null());
+        self.request = Some(command.spawn().expect("run nacre cluster"));
     }
 
     /// An operator repeats a command whose result was lost, so every command must be idempotent.
@@ -286,6 +320,11 @@ impl Run {
         })?;
         // Covers the time until the providers have registered again.
         self.sleep(Duration::from_millis(3_500))
+    }
+
+    fn publish_large(&mut self, node: usize) -> Outcome {
+        let content = "x".repeat(LARGE_CONFIG_BYTES);
+        self.wait(Invariant::Progress, |run| run.bed[node].endpoint().publish("large", &content))
     }
 
     fn publish_server_list(&mut self) {

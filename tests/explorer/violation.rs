@@ -18,11 +18,23 @@ pub enum Invariant {
     HealthSignals,
     /// Mixed versions cannot diverge.
     Versions,
+    /// An instance that an operator has disabled stays disabled while its provider is connected.
+    Overrides,
+    /// No listener returns to older content, and `lastRefTime` never decreases.
+    NoRollback,
+    /// A node with incomplete lists is not ready while a complete node exists.
+    ReadyMeansCorrect,
+    /// A majority whose members reach each other accepts writes within 10 s.
+    MajorityWrites,
+    /// On a node with a quorum, a dead HTTP provider turns unhealthy on time.
+    DeadProviders,
+    /// A node accepts valid tokens once its clock has been corrected.
+    CorrectedClock,
 }
 
 #[derive(Debug, Clone)]
 pub struct Violation {
-    invariant: Invariant,
+    pub invariant: Invariant,
     detail: String,
 }
 

@@ -61,15 +61,24 @@ impl Run {
     pub(super) fn wait<T>(
         &mut self,
         invariant: Invariant,
+        attempt: impl FnMut(&mut Self) -> Result<T, String>,
+    ) -> Outcome<T> {
+        self.wait_at_most(DEADLINE, invariant, attempt)
+    }
+
+    pub(super) fn wait_at_most<T>(
+        &mut self,
+        timeout: Duration,
+        invariant: Invariant,
         mut attempt: impl FnMut(&mut Self) -> Result<T, String>,
     ) -> Outcome<T> {
         let began = Instant::now();
         loop {
             match attempt(self) {
                 Ok(value) => return Ok(value),
-                Err(error) if began.elapsed() > DEADLINE => {
+                Err(error) if began.elapsed() > timeout => {
                     self.note_statuses();
-                    return Err(invariant.violated(format!("after {DEADLINE:?}, {error}")));
+                    return Err(invariant.violated(format!("after {timeout:?}, {error}")));
                 }
                 Err(_) => self.sleep(RETRY_INTERVAL)?,
             }
@@ -140,7 +149,7 @@ impl Run {
 
     pub(super) fn expect_old_version(&mut self, node: usize) -> Outcome {
         match self.bed[node].endpoint().metric("nacre_cluster_version") {
-            Some(1.0) => Ok(()),
+            Some(version) if version <= self.old_version => Ok(()),
             version => Err(Invariant::Versions
                 .violated(format!("node {node} has cluster version {version:?} with old members"))),
         }
@@ -166,6 +175,8 @@ impl Run {
             return Err(Invariant::OneHistory.violated(format!("unexpected cluster id {id}")));
         }
         if is_first {
+            let supported = self.bed[0].endpoint().metric("nacre_cluster_version_supported");
+            self.old_version = supported.unwrap_or(1.0);
             self.begin_workload()?;
         }
         self.await_writes(members)?;
@@ -176,9 +187,12 @@ impl Run {
                 return Err(Invariant::OneHistory.violated(detail));
             }
             self.wait(Invariant::LiveProviders, |run| run.lists_all_instances(node))?;
+            if self.has_partial_faults {
+                self.check_revision(node)?;
+            }
         }
-        // The old binary is known to empty lists.
-        self.clients.registry().is_checked = self.old_nodes.is_empty();
+        // Releases that support only cluster version 1 are known to empty lists.
+        self.clients.registry().is_checked = self.old_nodes.is_empty() || self.old_version > 1.0;
         Ok(())
     }
 

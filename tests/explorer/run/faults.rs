@@ -17,6 +17,12 @@ impl Run {
             Fault::SlowLinks(node) => network.set_links(&[node], &all, Link::SLOW),
             Fault::Isolated(node) => network.set_links(&[node], &all, Link::CUT),
             Fault::CutLink(node, peer) => network.set_links(&[node], &[peer], Link::CUT),
+            Fault::CutDirection(from, to) => network.set_direction(from, to, Link::CUT),
+            Fault::Blocked(rule) => network.add_rule(rule),
+            Fault::BlockedBothWays(rule) => {
+                network.add_rule(rule);
+                network.add_rule(rule.reversed());
+            }
             Fault::Firewalled(node) => network.block_inbound(node),
             Fault::Disk(node, fault) => self.bed[node].disk.set_fault(Some(fault)),
             Fault::Down(node) => {

@@ -48,6 +48,14 @@ impl Endpoint {
         send(&self.client.request("POST", path).headers(headers).body(body)).map(parts)
     }
 
+    /// Sends a request without a body. Returns the body of a response with status 200.
+    pub fn send_ok(&self, method: &str, path: &str) -> Result<String, String> {
+        match parts(send(&self.client.request(method, path))?) {
+            (200, body) => Ok(body),
+            (status, body) => Err(format!("HTTP {status}: {body}")),
+        }
+    }
+
     pub fn is_ready(&self) -> bool {
         matches!(self.get("/nacos/v3/console/health/readiness"), Ok((200, _)))
     }
@@ -88,12 +96,17 @@ impl Endpoint {
         }
     }
 
-    /// The number of healthy instances of a service.
-    pub fn instances(&self, service: &str) -> Result<usize, String> {
+    /// The response to a query for the healthy instances of a service.
+    pub fn instance_list(&self, service: &str) -> Result<serde_json::Value, String> {
         let path = format!("/nacos/v1/ns/instance/list?serviceName={service}&healthyOnly=true");
         let (status, body) = self.get(&path)?;
         let list: serde_json::Value = serde_json::from_str(&body).unwrap_or_default();
-        list["hosts"].as_array().map(Vec::len).ok_or(format!("HTTP {status}: {body}"))
+        list["hosts"].is_array().then_some(list).ok_or(format!("HTTP {status}: {body}"))
+    }
+
+    /// The number of healthy instances of a service.
+    pub fn instances(&self, service: &str) -> Result<usize, String> {
+        Ok(self.instance_list(service)?["hosts"].as_array().map_or(0, Vec::len))
     }
 
     /// The value of a series, named with its labels if it has any.

@@ -1,0 +1,243 @@
+//! Watches what each node serves while a network fault lasts and all processes keep running.
+//!
+//! The checks use only what clients see, and no model of the fault. A node counts as having a
+//! quorum while it acknowledges writes, and as complete if it lists every change.
+
+mod workload;
+
+use crate::explorer::violation::{Invariant, Violation};
+use nacre_client::{Client, Profile};
+use nacre_testkit::testbed::endpoint::Endpoint;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+use workload::{DEAD_TIMEOUT, OLD_CONTENT, Service, Workload, moved_port, port};
+
+/// Without the cleanup period that these set, a wrong cleanup would take over a minute to show.
+pub const SETTINGS: [&str; 2] = [
+    "nacos.naming.clean.expired-metadata.expired-time=3000",
+    "nacos.naming.clean.expired-metadata.interval=500",
+];
+/// Exceeds every bound below, and the 15 s for which a departed node's instances are retained.
+pub const FAULT_DURATION: Duration = Duration::from_secs(26);
+/// Added to each documented bound, for a busy machine.
+const SLACK: Duration = Duration::from_secs(5);
+const WRITE_OUTAGE_MAX: Duration = Duration::from_secs(10);
+/// 10 s after the node has noticed that a link is down.
+const INCOMPLETE_MAX: Duration = Duration::from_secs(13);
+const EXPIRY_DELAY_MAX: Duration = Duration::from_secs(10);
+/// A node has a quorum if it has acknowledged a write this recently.
+const QUORUM_WINDOW: Duration = Duration::from_secs(3);
+/// By then a node has either applied a write or noticed that it lacks a quorum.
+const LISTEN_DELAY: Duration = Duration::from_secs(6);
+const CONFIG_NOT_FOUND: i64 = 300;
+
+/// The ports of the healthy and enabled instances that a ready node lists.
+struct View {
+    /// Position among the members.
+    member: usize,
+    has_quorum: bool,
+    lists: [BTreeSet<u16>; Service::ALL.len()],
+}
+
+impl View {
+    fn list(&self, service: Service) -> &BTreeSet<u16> {
+        &self.lists[service as usize]
+    }
+
+    fn is_complete(&self, providers: &[usize]) -> bool {
+        let moved = self.list(Service::Moved);
+        providers.iter().all(|&at| moved.contains(&moved_port(at)) && !moved.contains(&port(at)))
+    }
+}
+
+pub struct Observer {
+    /// The testbed's index of each member.
+    nodes: Vec<usize>,
+    workload: Workload,
+    listeners: Vec<Option<Client>>,
+    incomplete_since: Vec<Option<Instant>>,
+    /// The longest time for which no majority acknowledged writes.
+    pub write_outage: Duration,
+    /// The first violation of each invariant.
+    pub violations: Vec<Violation>,
+}
+
+impl Observer {
+    /// Connects and registers the providers. `name` must differ from that of earlier observers.
+    pub fn new(name: String, nodes: &[usize], servers: Vec<Endpoint>) -> Result<Self, String> {
+        Ok(Self {
+            nodes: nodes.to_vec(),
+            workload: Workload::new(name, servers)?,
+            listeners: nodes.iter().map(|_| None).collect(),
+            incomplete_since: vec![None; nodes.len()],
+            write_outage: Duration::ZERO,
+            violations: Vec::new(),
+        })
+    }
+
+    /// Succeeds once every node serves the state from before the fault.
+    pub fn prepare(&self) -> Result<(), String> {
+        self.workload.prepare()
+    }
+
+    /// Call this right after the fault has begun.
+    pub fn begin(&mut self) -> Result<(), String> {
+        self.workload.begin()
+    }
+
+    /// Runs all checks once. `has_majority`: a majority of the members reach each other.
+    pub fn check(&mut self, has_majority: bool) {
+        let views: Vec<View> = (0..self.nodes.len()).filter_map(|at| self.view(at)).collect();
+        // Read after the lists: a node that is not ready closes the connections of its clients.
+        let providers = self.workload.connected_providers();
+        for view in &views {
+            self.check_instances(view, &providers);
+            self.check_listener(view.member);
+        }
+        let views: Vec<View> = views.into_iter().filter(|view| view.has_quorum).collect();
+        self.check_readiness(&views, &providers);
+        views.iter().for_each(|view| self.check_heartbeats(view));
+        if has_majority {
+            self.check_writes();
+        }
+    }
+
+    /// Succeeds once every node is ready, lists all changes, and has kept all overrides.
+    pub fn is_repaired(&self) -> Result<(), String> {
+        for (member, node) in self.nodes.iter().enumerate() {
+            let view = self.view(member).ok_or(format!("node {node} is not ready"))?;
+            let providers = self.workload.connected_providers();
+            if !view.is_complete(&providers) || !view.list(Service::Dead).is_empty() {
+                return Err(format!("node {node} has outdated lists: {:?}", view.lists));
+            }
+            if let Some(at) = providers.iter().find(|&&at| self.has_lost_override(&view, at)) {
+                let provider = self.nodes[*at];
+                return Err(format!("node {node} lists a disabled instance of node {provider}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// `None` unless the node is ready before and after it is read.
+    fn view(&self, member: usize) -> Option<View> {
+        let server = &self.workload.requests.servers[member];
+        let acknowledged_at = self.workload.requests.progress().acknowledged_at[member];
+        let has_quorum = acknowledged_at.is_some_and(|at| at.elapsed() < QUORUM_WINDOW);
+        let mut view = View { member, has_quorum, lists: Default::default() };
+        server.is_ready().then_some(())?;
+        for service in Service::ALL {
+            view.lists[service as usize] = self.workload.requests.ports(member, service).ok()?;
+        }
+        server.is_ready().then_some(view)
+    }
+
+    fn report(&mut self, invariant: Invariant, member: usize, problem: &str) {
+        let node = self.nodes[member];
+        self.report_once(invariant, &format!("node {node} is ready and {problem}"));
+    }
+
+    fn report_once(&mut self, invariant: Invariant, detail: &str) {
+        if self.violations.iter().all(|violation| violation.invariant != invariant) {
+            let elapsed = self.workload.fault_at.elapsed();
+            self.violations.push(invariant.violated(format!("after {elapsed:.0?}, {detail}")));
+        }
+    }
+
+    fn has_lost_override(&self, view: &View, provider: usize) -> bool {
+        // Only the provider's node is known to have applied an override made during the fault.
+        let disabled_at = self.workload.requests.progress().disabled_at[provider];
+        let is_applied =
+            view.member == provider && disabled_at.is_some_and(|at| at.elapsed() > SLACK);
+        view.list(Service::Disabled).contains(&port(provider))
+            || is_applied && view.list(Service::DisabledLater).contains(&port(provider))
+    }
+
+    fn check_instances(&mut self, view: &View, providers: &[usize]) {
+        for &provider in providers {
+            let node = self.nodes[provider];
+            if !view.list(Service::Live).contains(&port(provider)) {
+                let problem = format!("has removed a provider that is connected to node {node}");
+                self.report(Invariant::LiveProviders, view.member, &problem);
+            }
+            if self.has_lost_override(view, provider) {
+                let problem = format!("lists a disabled provider that is connected to node {node}");
+                self.report(Invariant::Overrides, view.member, &problem);
+            }
+        }
+    }
+
+    fn check_readiness(&mut self, views: &[View], providers: &[usize]) {
+        let Some(complete) = views.iter().find(|view| view.is_complete(providers)) else { return };
+        for view in views.iter().filter(|view| !view.is_complete(providers)) {
+            let since = self.incomplete_since[view.member].get_or_insert_with(Instant::now);
+            if since.elapsed() > INCOMPLETE_MAX + SLACK {
+                let [own, all] = [view, complete].map(|view| view.list(Service::Moved));
+                let node = self.nodes[complete.member];
+                let problem = format!("lists the ports {own:?}, but node {node} lists {all:?}");
+                self.report(Invariant::ReadyMeansCorrect, view.member, &problem);
+            }
+        }
+    }
+
+    fn check_heartbeats(&mut self, view: &View) {
+        let dead = view.list(Service::Dead);
+        let is_due = self.workload.fault_at.elapsed() > DEAD_TIMEOUT + EXPIRY_DELAY_MAX + SLACK;
+        if is_due && !dead.is_empty() {
+            let problem = format!("lists the dead HTTP providers {dead:?} as healthy");
+            self.report(Invariant::DeadProviders, view.member, &problem);
+        }
+        let beating = view.list(Service::Beating);
+        if beating.len() < self.nodes.len() {
+            let problem = format!("lists only {beating:?} of the live HTTP providers as healthy");
+            self.report(Invariant::LiveProviders, view.member, &problem);
+        }
+    }
+
+    fn check_writes(&mut self) {
+        let times = self.workload.requests.progress().acknowledged_at.clone();
+        let outage = |at: &Option<Instant>| at.unwrap_or(self.workload.fault_at).elapsed();
+        let outages: Vec<Duration> = times.iter().map(outage).collect();
+        let mut sorted = outages.clone();
+        sorted.sort();
+        self.write_outage = self.write_outage.max(sorted[sorted.len() / 2]);
+        if self.write_outage > WRITE_OUTAGE_MAX + SLACK {
+            let detail = format!("nodes {:?} have accepted no write for {outages:.0?}", self.nodes);
+            self.report_once(Invariant::MajorityWrites, &detail);
+        }
+    }
+
+    /// Listens like a client that has moved to this node with the contents that the quorum has.
+    fn check_listener(&mut self, member: usize) {
+        let update = self.workload.requests.progress().update.clone();
+        let Some((_, md5)) = update.filter(|(at, _)| at.elapsed() > LISTEN_DELAY) else { return };
+        let connect = || {
+            Client::connect(
+                self.workload.requests.servers[member].grpc(),
+                Profile::module("config"),
+            )
+        };
+        let client = self.listeners[member].take().filter(|client| !client.is_closed());
+        let Some(client) = client.or_else(|| connect().ok()) else { return };
+        let call = |kind, body: Value| {
+            let response = client.call_raw(kind, body.to_string().as_bytes(), &[]);
+            response.and_then(|response| response.json()).unwrap_or_default()
+        };
+        let contexts = self.workload.requests.data_ids();
+        let contexts = contexts.map(|id| json!({"dataId": id, "group": "g", "md5": md5}));
+        let listen = json!({"listen": true, "configListenContexts": contexts});
+        let mut changes = call("ConfigBatchListenRequest", listen)["changedConfigs"].take();
+        let mut changes = changes.as_array_mut().map(std::mem::take).unwrap_or_default();
+        let pushes = client.drain_pushes();
+        changes.extend(pushes.iter().filter_map(|push| serde_json::from_slice(&push.body).ok()));
+        for data_id in changes.iter().filter_map(|change| change["dataId"].as_str()) {
+            let config = call("ConfigQueryRequest", json!({"dataId": data_id, "group": "g"}));
+            if config["content"] == OLD_CONTENT || config["errorCode"] == CONFIG_NOT_FOUND {
+                let problem =
+                    format!("moves a listener of {data_id} back to {}", config["content"]);
+                self.report(Invariant::NoRollback, member, &problem);
+            }
+        }
+        self.listeners[member] = Some(client);
+    }
+}

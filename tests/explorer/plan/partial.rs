@@ -1,0 +1,74 @@
+//! What only the seeds from [`super::FIRST_PARTIAL_SEED`] on do.
+
+use super::{Generator, Operation};
+use crate::explorer::action::Action::*;
+use crate::explorer::action::Fault::{self, Blocked, BlockedBothWays};
+use nacre_testkit::testbed::firewall::{Age, ConnectionKind, Rule};
+
+const SHARDS_MAX: usize = 3;
+/// A hardware clock in local time. The offset exceeds the lifetime of a token.
+const WRONG_CLOCK_S: i64 = 8 * 3_600;
+
+impl Generator {
+    pub(super) const NETWORK_FAULT: Operation = ("network fault", Self::network_fault);
+    pub(super) const WRONG_CLOCK: Operation = ("wrong clock", Self::wrong_clock);
+
+    /// A fault of the link between two nodes, or of all links of the first one.
+    pub(super) fn partial_fault(&mut self, node: usize, peer: usize) -> Vec<Fault> {
+        let rule = self.pick(&[Rule::DROP, Rule::REJECT]);
+        let link = rule.from(node).to(peer);
+        let scope = self.pick(&[link, link, rule.to(node), rule.from(node)]);
+        match self.below(14) {
+            0 | 1 => vec![BlockedBothWays(link)],
+            2 | 3 => vec![BlockedBothWays(rule.to(node))],
+            4 | 5 => vec![Blocked(rule.to(node))],
+            6 => vec![Blocked(link)],
+            7 => vec![Blocked(rule.from(node))],
+            8 => vec![Fault::CutDirection(node, peer)],
+            9 => vec![Blocked(scope.kind(ConnectionKind::CoreLink))],
+            10 => vec![Blocked(scope.kind(ConnectionKind::Control))],
+            // A new firewall rule shows only when a connection breaks.
+            11 => {
+                let broken = scope.kind(ConnectionKind::CoreLink).age(Age::Established);
+                vec![Blocked(scope.age(Age::New)), Blocked(broken)]
+            }
+            12 => vec![Blocked(scope.age(self.pick(&[Age::Established, Age::New])))],
+            _ => vec![Blocked(rule)],
+        }
+    }
+
+    fn network_fault(&mut self) {
+        let nodes = self.shuffled();
+        let (leader, faults) = (self.pick(&nodes[..3]), self.partial_fault(nodes[0], nodes[1]));
+        self.push([TransferLeader(leader), Observe(faults)]);
+    }
+
+    /// A node starts with a wrong clock, which is corrected while it runs or while it is stopped.
+    fn wrong_clock(&mut self) {
+        let (node, members) = (self.subject().0, self.members.clone());
+        let (stop, shift) = (self.stop(node), self.pick(&[1, 1, -1]) * WRONG_CLOCK_S);
+        self.push([stop, ShiftClock(node, shift), self.start(node), AwaitReady(node)]);
+        if self.one_in(2) {
+            self.push([TransferLeader(node)]);
+        }
+        self.push([AwaitWrites(members.clone()), SleepMs(2_000)]);
+        if self.one_in(2) {
+            let stop = self.stop(node);
+            self.push([stop, ShiftClock(node, 0), self.start(node)]);
+        } else {
+            self.push([ShiftClock(node, 0)]);
+        }
+        self.push([Converge(members), AwaitTokens]);
+    }
+
+    /// Gives a node a random number of shards at each planned start.
+    pub(super) fn vary_shards(&mut self) {
+        for action in std::mem::take(&mut self.actions) {
+            if let Start(node, _) = action {
+                let shards = 1 + self.below(SHARDS_MAX);
+                self.push([SetShards(node, shards)]);
+            }
+            self.push([action]);
+        }
+    }
+}

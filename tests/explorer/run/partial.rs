@@ -1,0 +1,97 @@
+//! The checks of the seeds with partial network faults and wrong clocks.
+
+use super::{Outcome, Run};
+use crate::explorer::action::Fault;
+use crate::explorer::observer::{FAULT_DURATION, Observer};
+use crate::explorer::registry::service;
+use crate::explorer::violation::Invariant;
+use nacre_testkit::testbed::endpoint::Endpoint;
+use nacre_testkit::testbed::firewall::Rule;
+use serde_json::Value;
+use std::time::{Duration, Instant};
+
+/// Enables logins, but requires no token from the other clients.
+pub const AUTH_SETTING: &str = "nacos.core.auth.console.enabled=true";
+const LOGIN: &str = "/nacos/v1/auth/login";
+const PASSWORD: &str = "explorer-1";
+const CLOCK_RECOVERY_MAX: Duration = Duration::from_secs(20);
+const CHECK_INTERVAL: Duration = Duration::from_millis(700);
+
+impl Run {
+    fn servers(&self) -> Vec<Endpoint> {
+        self.members.iter().map(|&node| self.bed[node].endpoint().clone()).collect()
+    }
+
+    pub(super) fn observe(&mut self, faults: &[Fault]) -> Outcome {
+        self.observations += 1;
+        let mut observer = self.wait(Invariant::Availability, |run| {
+            Observer::new(format!("observer-{}", run.observations), &run.members, run.servers())
+        })?;
+        self.wait(Invariant::Availability, |_| observer.prepare())?;
+        self.note("  the fault begins");
+        faults.iter().try_for_each(|&fault| self.inject(fault))?;
+        observer.begin().map_err(|error| Invariant::Availability.violated(error))?;
+        let is_total =
+            |fault: &_| matches!(fault, Fault::Blocked(Rule { from: None, to: None, .. }));
+        let began = Instant::now();
+        while began.elapsed() < FAULT_DURATION {
+            let known = observer.violations.len();
+            observer.check(!faults.iter().any(is_total));
+            for violation in &observer.violations[known..] {
+                self.note(&format!("  violation of {violation}"));
+            }
+            self.sleep(CHECK_INTERVAL)?;
+        }
+        self.note(&format!("  the fault ends; writes paused for {:.1?}", observer.write_outage));
+        if let Some(violation) = observer.violations.first() {
+            return Err(violation.clone());
+        }
+        self.heal()?;
+        self.wait(Invariant::ReadyMeansCorrect, |_| observer.is_repaired())
+    }
+
+    /// Waits until every member accepts a new token from every member.
+    pub(super) fn await_tokens(&mut self) -> Outcome {
+        self.wait_at_most(CLOCK_RECOVERY_MAX, Invariant::CorrectedClock, |run| {
+            let endpoint = |node: usize| run.bed[node].endpoint();
+            // This responds with an error code if the administrator exists.
+            let create = format!("/nacos/v3/auth/user/admin?password={PASSWORD}");
+            endpoint(run.members[0]).post(&create, &[], "")?;
+            for &issuer in &run.members {
+                let login = format!("{LOGIN}?username=nacos&password={PASSWORD}");
+                let login = endpoint(issuer).send_ok("POST", &login)?;
+                let login: Value = serde_json::from_str(&login).unwrap_or_default();
+                let headers = [("accessToken", login["accessToken"].as_str().unwrap_or_default())];
+                for &node in &run.members {
+                    let (status, body) = endpoint(node).post(LOGIN, &headers, "")?;
+                    if status != 200 {
+                        return Err(format!(
+                            "node {node} rejects a token of node {issuer}: {body}"
+                        ));
+                    }
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// Compares a member's `lastRefTime` with the one at the previous convergence.
+    pub(super) fn check_revision(&mut self, node: usize) -> Outcome {
+        let revision = self.wait(Invariant::Availability, |run| {
+            let list = run.bed[node].endpoint().instance_list(&service(0))?;
+            list["lastRefTime"].as_u64().ok_or(format!("a list has no lastRefTime: {list}"))
+        })?;
+        match self.revisions.insert(node, revision) {
+            Some(before) if before > revision => Err(Invariant::NoRollback
+                .violated(format!("lastRefTime fell by {} ms on node {node}", before - revision))),
+            _ => Ok(()),
+        }
+    }
+
+    /// A node that loses its data directory cannot know that its clock was once ahead.
+    pub(super) fn forget_revision(&mut self, node: usize) {
+        if self.was_clock_ahead {
+            self.revisions.remove(&node);
+        }
+    }
+}
