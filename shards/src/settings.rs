@@ -35,8 +35,8 @@ pub struct Settings {
     pub stop_ms: u32,
     /// Whether there are other nodes, to which ephemeral instances are sent.
     pub has_peers: bool,
-    /// Whether clients can get configs elsewhere before this node has them: in a cluster, or with an
-    /// external database.
+    /// Whether clients can get configs elsewhere before this node has them: in a cluster, or with
+    /// an external database.
     pub configs_may_lag: bool,
     /// Whether the abilities of the AI registry are announced.
     pub has_ai: bool,

@@ -188,8 +188,8 @@ async fn has_key(durable: &Durable, policy: &Policy) -> bool {
 }
 
 /// Removes history that is too old, as long as the node runs. Pauses while the clock is doubted
-/// after a large step. Only the leader sweeps the log, so that the wrong clock of a follower deletes
-/// nothing.
+/// after a large step. Only the leader sweeps the log, so that the wrong clock of a follower
+/// deletes nothing.
 pub async fn sweep(durable: Rc<Durable>, epoch: Epoch, retention_days: u32) {
     let mut clock = Clock::new(epoch);
     loop {

@@ -9,19 +9,11 @@
 //! responses wait for it. If it fails or is late, they are sent without the unverified configs, and
 //! rounds are repeated until one succeeds.
 
-use crate::config::md5::Md5;
-use crate::durable::question::{StateQuery, StateReply};
-use crate::home::HomeState;
-use crate::home::turn::{Phase, Turn};
+mod rounds;
+
 use crate::key::ConfigKey;
-use crate::limits::{DEFERRED_CONTEXTS_PER_CORE_MAX, LOOKS_PER_TURN_MAX, VERIFY_WAIT_MS};
-use crate::message::CoreRequest;
-use crate::message::answer::Answer;
 use crate::message::waiter::Waiter;
-use crate::response;
-use crate::wheel::Timer;
 use nacre_proto::config::ListenContext;
-use nacre_proto::text::Text;
 use std::collections::{BTreeSet, VecDeque};
 
 /// A record with unverified copies. It may have been removed or reused since, which is harmless:
@@ -62,7 +54,7 @@ pub(crate) struct Verifier {
     started: u64,
     confirmed: u64,
     is_in_flight: bool,
-    /// The latest round began more than [`VERIFY_WAIT_MS`] ago.
+    /// The latest round began more than [`crate::limits::VERIFY_WAIT_MS`] ago.
     is_overdue: bool,
     /// A round has failed or was late, and none was confirmed since.
     is_stalled: bool,
@@ -84,150 +76,6 @@ impl Verifier {
     fn is_response_due(&self) -> bool {
         self.responses.front().is_some_and(|it| self.is_stalled || it.round <= self.confirmed)
     }
-}
-
-impl HomeState {
-    /// Whether a copy that differs from the tables could be newer than they are.
-    pub(crate) fn may_be_newer(&self, copy: Option<Md5>) -> bool {
-        self.settings.configs_may_lag && copy.is_some()
-    }
-
-    /// Queues a record for the next round.
-    pub(crate) fn verify_later(&mut self, record: Unverified) {
-        let verifier = &mut self.verifier;
-        verifier.covered.remove(&record);
-        verifier.verified.remove(&record);
-        verifier.next.insert(record);
-        self.counters.configs.withheld += u64::from(verifier.is_stalled);
-    }
-
-    /// Responds to a listen request after the next round. False if it cannot wait.
-    pub(crate) fn defer_response(
-        &mut self,
-        waiter: Waiter,
-        tag: Option<&str>,
-        differences: &[Difference<'_>],
-    ) -> bool {
-        let verifier = &mut self.verifier;
-        if verifier.is_stalled || self.phase != Phase::Serving {
-            return false;
-        }
-        if verifier.contexts + differences.len() > DEFERRED_CONTEXTS_PER_CORE_MAX {
-            self.counters.configs.unverified_over += 1;
-            return false;
-        }
-        verifier.contexts += differences.len();
-        let differences = differences.iter().map(|(it, key)| (owned(it), key.clone())).collect();
-        let (tag, round) = (tag.map(Into::into), verifier.started + 1);
-        verifier.responses.push_back(DeferredResponse { waiter, tag, round, differences });
-        true
-    }
-
-    /// Sends due responses, releases a slice of the verified records, and starts a round if due.
-    pub(crate) fn verify_some(&mut self, turn: &mut Turn<'_>) {
-        let mut left = LOOKS_PER_TURN_MAX;
-        // Responses come first, so that their listeners are not also sent a notification.
-        while left > 0 && self.verifier.is_response_due() {
-            left = left.saturating_sub(self.send_deferred_response(turn));
-        }
-        for _ in 0..left {
-            match self.verifier.verified.pop_first() {
-                Some(Unverified::Listener(index)) => self.release_listener(index),
-                Some(Unverified::Poll(poll)) => self.polls.release(poll, &self.config_tables, turn),
-                Some(Unverified::Watches(slot)) => self.release_deletions(slot, turn),
-                None => break,
-            }
-        }
-        if self.verifier.is_round_due() {
-            self.start_round(turn);
-        }
-    }
-
-    /// The node stops: no response waits any longer.
-    pub(crate) fn send_deferred_responses(&mut self, turn: &mut Turn<'_>) {
-        while !self.verifier.responses.is_empty() {
-            self.send_deferred_response(turn);
-        }
-    }
-
-    /// Sends the oldest deferred response. Returns the number of its contexts.
-    fn send_deferred_response(&mut self, turn: &mut Turn<'_>) -> usize {
-        let Some(response) = self.verifier.responses.pop_front() else { return 0 };
-        let DeferredResponse { waiter, tag, mut differences, .. } = response;
-        let count = differences.len();
-        self.verifier.contexts -= count;
-        if self.table.get(waiter.conn).is_none() {
-            return count;
-        }
-        differences.retain(|(_, key)| {
-            let Some(key) = key else { return true };
-            let Some(index) = self.listeners.find(waiter.conn.slot, key) else { return false };
-            if !self.verifier.verified.remove(&Unverified::Listener(index)) {
-                return false;
-            }
-            self.mark_verified(index);
-            let (entry, who) =
-                (self.config_tables.get(key.name()), self.who(waiter, tag.as_deref()));
-            let seen = entry.as_ref().and_then(|entry| entry.seen_by(who.labels()));
-            seen.map(|seen| seen.md5) != self.listeners.records[index].client.md5
-        });
-        let body = response::config::changed(differences.iter().map(|(context, _)| context));
-        self.answer(waiter, body, turn);
-        count
-    }
-
-    fn start_round(&mut self, turn: &mut Turn<'_>) {
-        let verifier = &mut self.verifier;
-        verifier.started += 1;
-        (verifier.is_in_flight, verifier.is_overdue) = (true, false);
-        move_all(&mut verifier.next, &mut verifier.covered);
-        let timer = Timer::Verification(verifier.started as u32);
-        self.wheel.insert(turn.lived_ms + u64::from(VERIFY_WAIT_MS), timer);
-        let waiter = Waiter::of_verification(self.home);
-        let request =
-            CoreRequest::ReadState { waiter, question: Box::new(StateQuery::SyncConfigs) };
-        self.lanes.send_or_queue(self.map.durable(), request, turn);
-    }
-
-    /// Handles the result of the round in flight.
-    pub(crate) fn round_ended(&mut self, answer: &Answer) {
-        let verifier = &mut self.verifier;
-        verifier.is_in_flight = false;
-        if !matches!(answer, Answer::StateReply(reply) if **reply == StateReply::Current) {
-            return self.stall();
-        }
-        (verifier.confirmed, verifier.is_stalled) = (verifier.started, false);
-        move_all(&mut verifier.covered, &mut verifier.verified);
-    }
-
-    /// The timer of a round expired.
-    pub(crate) fn round_due(&mut self, round: u32) {
-        if round == self.verifier.started as u32 {
-            self.verifier.is_overdue = true;
-            if self.verifier.is_in_flight {
-                self.stall();
-            }
-        }
-    }
-
-    fn stall(&mut self) {
-        let verifier = &mut self.verifier;
-        if !std::mem::replace(&mut verifier.is_stalled, true) {
-            self.counters.configs.withheld += (verifier.covered.len() + verifier.next.len()) as u64;
-        }
-    }
-}
-
-/// Unlike `BTreeSet::append`, this does not rebuild `to`.
-fn move_all(from: &mut BTreeSet<Unverified>, to: &mut BTreeSet<Unverified>) {
-    if to.is_empty() { std::mem::swap(from, to) } else { to.extend(std::mem::take(from)) }
-}
-
-/// The names of a context, as the client spelled them.
-fn owned(context: &ListenContext<'_>) -> ListenContext<'static> {
-    let copy = |text: &Option<Text<'_>>| text.as_deref().map(|text| text.to_owned().into());
-    let ListenContext { group, data_id, tenant, .. } = context;
-    ListenContext { group: copy(group), data_id: copy(data_id), tenant: copy(tenant), md5: None }
 }
 
 #[cfg(test)]

@@ -1,10 +1,13 @@
 use super::*;
-use crate::config::md5::md5_of;
+use crate::config::md5::{Md5, md5_of};
+use crate::durable::question::StateReply;
 use crate::home::config::fixture::{ConfigFixture, id, one_reply, pushes};
 use crate::home::fixture::requests;
 use crate::key::{ConfigName, ConnKey};
-use crate::limits::UNVERIFIED_NAMES_PER_CONNECTION_MAX;
-use crate::message::answer::Refused;
+use crate::limits::{
+    DEFERRED_CONTEXTS_PER_CORE_MAX, UNVERIFIED_NAMES_PER_CONNECTION_MAX, VERIFY_WAIT_MS,
+};
+use crate::message::answer::{Answer, Refused};
 use crate::message::call::Call;
 use crate::message::config::{Call as ConfigCall, Poll, PollItem};
 use crate::message::effect::Effect;
