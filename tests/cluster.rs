@@ -25,6 +25,7 @@ mod members;
 mod memory;
 mod names;
 mod outages;
+mod partial_faults;
 mod partitions;
 mod revocation;
 mod runbooks;

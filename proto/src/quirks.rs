@@ -37,9 +37,12 @@ fn parse_version(text: &str) -> Option<[u32; 3]> {
 /// SDKs can advertise gzip without decoding it. They copy the Java SDK's `Accept-Encoding`, which
 /// names the obsolete `sdch`; the C++ SDK sends `Client-Version` and no user agent.
 pub fn may_lack_gzip(user_agent: &str, has_client_version: bool, accept_encoding: &str) -> bool {
-    has_client_version
-        || user_agent.get(..5).is_some_and(|start| start.eq_ignore_ascii_case("nacos"))
-        || accept_encoding.contains("sdch")
+    has_client_version || is_sdk(user_agent) || accept_encoding.contains("sdch")
+}
+
+/// Whether a `User-Agent` or `Client-Version` is that of a Nacos SDK.
+pub fn is_sdk(agent: &str) -> bool {
+    agent.get(..5).is_some_and(|start| start.eq_ignore_ascii_case("nacos"))
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@
 //! other nodes. Changes and repairs travel on each core's own [`link`]s or, before cluster version
 //! 3, through [`peers`].
 
+pub mod assessment;
 pub mod control;
 pub mod core_links;
 pub mod digests;
@@ -18,10 +19,12 @@ pub mod message;
 pub mod peers;
 mod queue;
 pub mod registration;
-pub mod returns;
+pub mod retention;
+mod returns;
 
 use crate::distro::item::Items;
 use crate::distro::link::{LinkReply, LinkReport, LinkRequest};
+use crate::distro::retention::Conditions;
 pub use crate::key::Peer;
 use crate::key::mix;
 use bytes::Bytes;
@@ -49,10 +52,10 @@ pub enum Request {
     Take { peer: Peer, items: Items, digests: Option<Digests> },
     /// The nodes that answer now.
     Members(Members),
-    /// The members that are unreachable now.
+    /// What follows from this node's assessment.
     Reachability(Reachability),
-    /// Whether a member is unreachable.
-    IsPartitioned,
+    /// The conditions for retention.
+    Conditions,
     /// Carry out a call that the node `from` has handed over (`call`).
     Carry { from: u64, call: Bytes },
     /// Pass a question on to another node.
@@ -73,6 +76,10 @@ pub enum Request {
 pub enum Part {
     /// Those that clients of other nodes publish too: they have moved.
     Moved,
+    /// Those of HTTP clients that can use other nodes, and have not done so for this time.
+    Silent {
+        silence_ms: u64,
+    },
     /// Those of [`Part::PromptRedo`], but not in services that would lose too much at once
     /// ([`crate::naming::rules::Rules::sudden_loss`]).
     Bearable,
@@ -113,7 +120,7 @@ pub enum Reply {
         halved: u32,
         kept: u32,
     },
-    IsPartitioned(bool),
+    Conditions(Conditions),
     /// The answer to a call of another node.
     Carried {
         answer: Bytes,
@@ -176,49 +183,41 @@ impl Members {
     }
 }
 
-/// What an owner core needs to know to decide whether retained instances may expire.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+/// What an owner core needs to know of the [`assessment`]. The default suits a standalone node.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Reachability {
     /// This node has finished its take-over.
     pub has_started: bool,
-    /// Members that may serve clients and are out of contact; [`NodeSet::ALL`] without a quorum.
-    pub unreachable: NodeSet,
+    pub conditions: Conditions,
+    /// The members whose instances do not arrive.
+    pub unreachable: Vec<Route>,
+    /// A quorum may be running that does not learn of the heartbeats that this node receives.
+    pub rejects_heartbeats: bool,
     /// Many clients of a departed node are returning, and others may be waiting behind them.
     pub awaits_clients: bool,
+    /// This node must not propose to delete the settings of absent instances and services.
+    pub blocks_cleanup: bool,
 }
 
-impl Reachability {
-    pub fn is_partitioned(self) -> bool {
-        self.unreachable != NodeSet::EMPTY
-    }
-}
+/// The nodes to which an HTTP client has sent its requests, in 16 bits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Route(u16);
 
-/// A set of nodes in 16 bits. Peers may share a bit, so it can contain more than were added.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct NodeSet(u16);
+impl Route {
+    pub const NONE: Self = Self(0);
+    /// Only this node.
+    pub const DIRECT: Self = Self(1);
+    /// Several nodes.
+    pub const ROAMING: Self = Self(u16::MAX);
 
-impl NodeSet {
-    pub const EMPTY: Self = Self(0);
-    /// This node.
-    pub const LOCAL: Self = Self(1 << 15);
-    pub const ANY_PEER: Self = Self(!Self::LOCAL.0);
-    pub const ALL: Self = Self(u16::MAX);
-
-    /// The set of one peer.
-    pub fn from_node(node: u64) -> Self {
-        Self(1 << (mix(node) % 15))
+    /// Only this other node.
+    pub fn via(node: u64) -> Self {
+        Self(2 + (mix(node) % u64::from(u16::MAX - 2)) as u16)
     }
 
-    pub fn extend(&mut self, other: Self) {
-        self.0 |= other.0;
-    }
-
-    pub fn has_several(self) -> bool {
-        self.0.count_ones() > 1
-    }
-
-    pub fn intersects(self, other: Self) -> bool {
-        self.0 & other.0 != 0
+    /// The route of a client that has used both.
+    pub fn and(self, other: Self) -> Self {
+        if self == Self::NONE || self == other { other } else { Self::ROAMING }
     }
 }
 

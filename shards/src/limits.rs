@@ -449,6 +449,10 @@ pub const SENDERS_RETAINED_MAX: usize = 192;
 /// to close its connection. Nacos' timeout for the acknowledgement.
 pub const REDIRECT_TIMEOUT_MS: u32 = 3_000;
 
+/// Milliseconds after an optional redirect in which a disconnect counts as a move to another node.
+/// The Java SDK tries each of its servers for 3 s.
+pub const OPTIONAL_REDIRECT_MS: u32 = 10_000;
+
 /// Milliseconds after which a client that could not register or subscribe with its token is made to
 /// reconnect, and so to try again.
 pub const REJECTED_RECONNECT_MS: u64 = 10_000;

@@ -1,6 +1,5 @@
 //! The links between the nodes of a cluster: who may connect, requests and responses.
 
-pub mod assessment;
 pub mod balance;
 pub mod bootstrap;
 pub mod core_links;
@@ -14,6 +13,7 @@ pub mod probe;
 pub mod routes;
 mod secret;
 mod stream;
+pub mod survey;
 pub mod transfer;
 mod wire;
 

@@ -5,13 +5,13 @@ use crate::startup::consistency::Halt;
 use crate::startup::remembered::REDO;
 use crate::startup::secret_file::SecretFile;
 use bytes::{Buf, Bytes};
-use nacre_node::cluster::assessment::Assessment;
 use nacre_node::cluster::bootstrap::list_checksum;
 use nacre_node::cluster::core_links::setup::Upgrade;
 use nacre_node::cluster::hello::LocalNode;
 use nacre_node::cluster::links::Service;
 use nacre_node::cluster::port::{Handler, Handling, Port, Visit};
 use nacre_node::cluster::probe::{Observations, Prober};
+use nacre_node::cluster::survey::Survey;
 use nacre_node::cluster::transfer::TransferSlot;
 use nacre_node::cluster::{CoreLinks, CurrentSecret, Distro, Links};
 use nacre_node::reactor::replica::Replica;
@@ -23,6 +23,7 @@ use nacre_runtime::executor::{now, sleep};
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::config::table::Tables;
 use nacre_shards::distro::QUESTION;
+use nacre_shards::distro::assessment::Assessment;
 use nacre_shards::key::Map;
 use nacre_storage::raft::files::random;
 use nacre_storage::raft::group::JoinError;
@@ -68,6 +69,8 @@ pub struct Node {
     pub awaits_clients: Cell<bool>,
     /// The error of its last join request.
     pub join_error: RefCell<Option<JoinError>>,
+    /// Updated by the monitor.
+    pub assessment: RefCell<Rc<Assessment>>,
     dispatcher: Rc<Dispatcher>,
     listeners: Cell<Vec<TcpListener>>,
 }
@@ -157,6 +160,7 @@ impl Node {
             is_member: Cell::new(false),
             awaits_clients: Cell::new(false),
             join_error: RefCell::default(),
+            assessment: RefCell::default(),
             dispatcher,
             listeners: Cell::new(listeners),
         }))
@@ -182,12 +186,12 @@ impl Node {
         self.dispatcher.group.get_or_init(|| group.clone());
     }
 
-    pub fn assess<'a>(
-        &'a self,
-        status: &'a Status,
-        observations: &'a Observations,
-    ) -> Assessment<'a> {
-        Assessment { status, observations, listed: &self.settings.members }
+    pub fn assessment(&self) -> Rc<Assessment> {
+        self.assessment.borrow().clone()
+    }
+
+    pub fn survey<'a>(&'a self, status: &'a Status, observations: &'a Observations) -> Survey<'a> {
+        Survey { status, observations, listed: &self.settings.members }
     }
 
     /// The addresses of the other members.

@@ -5,11 +5,11 @@ use crate::startup::cluster::Node;
 use crate::startup::monitor::Monitor;
 use crate::startup::remembered::REDO;
 use futures_lite::future;
-use nacre_node::cluster::assessment::{Assessment, HistoryConflict};
 use nacre_node::cluster::bootstrap::{Candidate, Decision};
 use nacre_node::cluster::hello::Hello;
 use nacre_node::cluster::limits::{BOOTSTRAP_DELAY, WARN_EVERY};
 use nacre_node::cluster::probe::Outcome;
+use nacre_node::cluster::survey::{HistoryConflict, Survey};
 use nacre_node::reactor::replica::Replica;
 use nacre_node::telemetry::health::Impairment;
 use nacre_runtime::executor::{now, sleep};
@@ -27,12 +27,13 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-/// How long a restarted member waits for a quorum before it serves reads without one.
+/// How long a restarted member waits for a quorum before it serves reads without one. Behind a
+/// partition it waits for the retention time, because the quorum can serve its clients better.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long it waits instead if the cause may be the network: twice the time for which DNS caches
-/// in Kubernetes keep a pod's old address.
-const NETWORK_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long it waits for a responding member to connect: twice the time for which DNS caches in
+/// Kubernetes keep a pod's old address.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Polling interval of each step.
 const POLL: Duration = Duration::from_millis(20);
@@ -146,7 +147,7 @@ pub async fn join(
     node.distro.send_to(&others);
     node.is_member.set(true);
     let (status, observations) = (group.status(), node.prober.observations());
-    let cluster = node.assess(&status, &observations);
+    let cluster = node.survey(&status, &observations);
     let is_stranger = |address: &&String| {
         **address != node.me.address
             && !others.contains(address)
@@ -181,7 +182,7 @@ async fn step_down_at_stop(node: Rc<Node>, group: Group<Replica>) {
 async fn check_history(node: &Node, group: &Group<Replica>) -> Result<(), Fault> {
     loop {
         let (status, observations) = (group.status(), node.prober.observations());
-        if let Some(conflict) = node.assess(&status, &observations).conflict() {
+        if let Some(conflict) = node.survey(&status, &observations).conflict() {
             return Err(Fault::Refused(conflict.to_string()));
         }
         let is_pending = observations.values().any(|seen| match &seen.outcome {
@@ -200,7 +201,7 @@ async fn check_history(node: &Node, group: &Group<Replica>) -> Result<(), Fault>
 async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
     loop {
         let (status, observations) = (group.status(), node.prober.observations());
-        let cluster = node.assess(&status, &observations);
+        let cluster = node.survey(&status, &observations);
         let others = cluster.same_cluster().filter_map(|hello| {
             Some((hello.identity?.node, hello.address.clone())).filter(|of| of.0 != status.node)
         });
@@ -239,7 +240,7 @@ async fn catch_up(node: &Node, group: &Group<Replica>) -> Result<(), Fault> {
     let mut target = None;
     loop {
         let (status, observations) = (group.status(), node.prober.observations());
-        let cluster = node.assess(&status, &observations);
+        let cluster = node.survey(&status, &observations);
         if let Some(conflict) = cluster.conflict() {
             return Err(Fault::Refused(conflict.to_string()));
         }
@@ -273,7 +274,7 @@ async fn catch_up(node: &Node, group: &Group<Replica>) -> Result<(), Fault> {
 /// Why a voter may not serve yet. `target`: the commit index when it first had a leader.
 fn obstacle(
     node: &Node,
-    cluster: &Assessment<'_>,
+    cluster: &Survey<'_>,
     target: Option<u64>,
     waited: Duration,
 ) -> Option<String> {
@@ -284,14 +285,13 @@ fn obstacle(
     if node.shared.readiness.has(Impairment::Foreign) || cluster.is_superseded() == Some(true) {
         return Some("the listed nodes belong to another cluster".to_owned());
     }
+    let retention = Duration::from_millis(node.settings.unreachable_retention_ms);
     let target = match target {
         Some(target) => target,
         None if cluster.peers().any(|hello| hello.view.leader.is_some()) => {
             return Some("the cluster has a leader, but it has not reached this node".to_owned());
         }
-        None if waited < QUORUM_TIMEOUT
-            || (waited < NETWORK_TIMEOUT && cluster.may_be_partitioned()) =>
-        {
+        None if waited < QUORUM_TIMEOUT || (waited < retention && cluster.may_be_partitioned()) => {
             return Some("no quorum".to_owned());
         }
         None => cluster.committed(),
@@ -302,7 +302,7 @@ fn obstacle(
     let connected = node.port.clients();
     let mut peers = cluster.peers().map(|hello| &hello.address);
     let isolated = peers.find(|address| connected.iter().all(|(at, _)| at != *address));
-    let isolated = isolated.filter(|_| waited < NETWORK_TIMEOUT)?;
+    let isolated = isolated.filter(|_| waited < CONNECT_TIMEOUT)?;
     Some(format!("member {isolated} has not been able to connect to this node"))
 }
 

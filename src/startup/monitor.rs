@@ -2,21 +2,21 @@
 //! list that all cores read.
 
 use crate::startup::cluster::Node;
-use nacre_node::cluster::assessment::Assessment;
-use nacre_node::cluster::balance::surplus;
-use nacre_node::cluster::hello::{Hello, View};
+use crate::startup::redirect;
+use nacre_node::cluster::hello::View;
 use nacre_node::cluster::lag::Lag;
 use nacre_node::cluster::limits::LAG_MAX;
 use nacre_node::cluster::routes;
+use nacre_node::cluster::survey::Survey;
 use nacre_node::reactor::replica::Replica;
 use nacre_node::telemetry::counter::CONNECTIONS;
 use nacre_node::telemetry::health::{Impairment, State};
 use nacre_node::telemetry::members::{ClusterHealth, Member, Standing};
 use nacre_runtime::executor::{now, sleep};
 use nacre_runtime::process::stop::Phase;
-use nacre_shards::key::Core;
-use nacre_shards::message::call::Call;
-use nacre_shards::message::reset::{Place, Reset, Which};
+use nacre_shards::config::function_mode::Module;
+use nacre_shards::distro::assessment::{Assessment, Inputs};
+use nacre_shards::distro::retention::Visibility;
 use nacre_storage::raft::runtime::spawn;
 use nacre_storage::raft::{Group, Role};
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,8 +26,8 @@ use std::time::{Duration, Instant};
 /// Interval of updating routes, readiness and the member list.
 const UPDATE_EVERY: Duration = Duration::from_millis(100);
 
-/// Interval of redirecting clients to other nodes.
-const REDIRECT_SECONDS: u64 = 2;
+/// Pause between attempts to hand leadership to a better connected voter.
+const TRANSFER_EVERY: Duration = Duration::from_secs(2);
 
 const BEHIND: &str = "this node has not stored or applied committed entries and is not ready; \
                       check its disk and its network";
@@ -36,13 +36,18 @@ const FORKED: &str = "the other members have lost committed entries that this no
                       and have continued without them; this node keeps its data and is not ready. \
                       Back it up, then see \"Disaster recovery\" in the manual";
 
-const LINKS_DOWN: &str = "instance lists may be stale and retained instances do not expire, \
-                          because replication links keep failing from these members";
+const LINKS_DOWN: &str = "replication links keep failing from these members";
+
+const INCOMPLETE: &str = "instance lists are incomplete, because the instances of these running \
+                          members do not arrive";
 
 pub struct Monitor {
     node: Rc<Node>,
     group: Group<Replica>,
     lag: Lag,
+    began: Instant,
+    /// The earliest time of the next leadership transfer.
+    transfer_at: Instant,
     /// When the cluster last had a quorum.
     quorum_at: Option<Instant>,
     /// Members that were up and are now down.
@@ -57,6 +62,8 @@ impl Monitor {
             node,
             group,
             lag: Lag::default(),
+            began: now(),
+            transfer_at: now(),
             quorum_at: None,
             lost: BTreeSet::new(),
             memory_limits: BTreeMap::new(),
@@ -65,7 +72,7 @@ impl Monitor {
 
     /// Runs as long as the core does.
     pub async fn run(mut self) {
-        spawn(redirect_clients(self.node.clone(), self.group.clone()));
+        spawn(redirect::run(self.node.clone(), self.group.clone()));
         loop {
             self.update();
             sleep(UPDATE_EVERY).await;
@@ -75,7 +82,7 @@ impl Monitor {
     fn update(&mut self) {
         let node = self.node.clone();
         let (status, observations) = (self.group.status(), node.prober.observations());
-        let cluster = node.assess(&status, &observations);
+        let cluster = node.survey(&status, &observations);
         // A member that has moved is found by its connections, an unlisted leader through peers.
         let members = || status.members.iter().map(|(id, address, _)| (*id, address.as_str()));
         let moved = node
@@ -89,13 +96,15 @@ impl Monitor {
         node.prober.watch(recorded.chain(moved.map(|(at, _)| at)).chain(leaders).chain(listed));
         let own = (self.group.identity(), node.me.address.as_str());
         self.group.set_routes(routes::resolve(own, members(), &observations));
-        self.update_readiness(&cluster);
+        let assessment = self.assess(&cluster);
+        self.update_readiness(&cluster, &assessment);
+        self.update_leadership(&cluster, &assessment);
         self.update_budget(&cluster);
         // A starting node has not reported its mode yet.
         let serving = cluster.peers().filter(|hello| hello.serves);
         node.shared.tables.modules().set_peers(serving.map(|hello| hello.view.function_mode));
-        self.raise_alerts(&cluster);
-        self.publish_view(&cluster);
+        self.raise_alerts(&cluster, &assessment);
+        self.publish_view(&cluster, &assessment);
         self.publish_members(&cluster);
         if let Some(request) = node.shared.transfers.take() {
             let group = self.group.clone();
@@ -106,16 +115,60 @@ impl Monitor {
         }
     }
 
-    fn update_readiness(&mut self, cluster: &Assessment<'_>) {
+    fn assess(&self, cluster: &Survey<'_>) -> Rc<Assessment> {
+        let node = &self.node;
+        let (readiness, previous) = (&node.shared.readiness, node.assessment());
+        let inputs = Inputs {
+            node: cluster.status.node,
+            serves: node.me.serves.get(),
+            is_healthy: readiness.get() != State::Stopping && !readiness.has_stale_store(),
+            leader: cluster.leader(),
+            voters: &cluster.voters(|member, incarnation| node.distro.inbound(member, incarnation)),
+            retention_ms: node.settings.unreachable_retention_ms,
+        };
+        let assessment = Rc::new(previous.next((now() - self.began).as_millis() as u64, &inputs));
+        if inputs.serves && assessment.visibility != previous.visibility {
+            log_visibility(cluster, &previous, &assessment);
+        }
+        node.distro.set_assessment(&assessment);
+        node.assessment.replace(assessment.clone());
+        assessment
+    }
+
+    /// Followers that cannot reach the leader cannot write, although they may form a quorum.
+    fn update_leadership(&mut self, cluster: &Survey<'_>, assessment: &Assessment) {
+        let better = assessment.better_leader.and_then(|node| cluster.address(node));
+        let Some(to) = better.filter(|_| now() >= self.transfer_at) else { return };
+        self.transfer_at = now() + TRANSFER_EVERY;
+        let (group, to) = (self.group.clone(), to.to_owned());
+        spawn(async move {
+            // A node with broken links may not learn the outcome.
+            let error = group.transfer_leadership(&to).await.err().map(tracing::field::display);
+            tracing::warn!(
+                target: "nacre::boot::keeper",
+                to,
+                error,
+                "requested a leadership transfer to a member with more working links"
+            );
+        });
+    }
+
+    fn update_readiness(&mut self, cluster: &Survey<'_>, assessment: &Assessment) {
         let readiness = &self.node.shared.readiness;
         let (applied, has_leader) =
             (cluster.status.applied.unwrap_or(0), cluster.status.is_current);
         self.lag.observe(now(), applied, cluster.committed(), has_leader);
         // A follower with a hung disk still applies some entries from memory, late and in bursts.
         let is_stalled = cluster.status.disk_stall >= LAG_MAX
-            && (cluster.has_quorum() || readiness.has(Impairment::Behind));
+            && (assessment.has_quorum || readiness.has(Impairment::Behind));
         readiness.impair(Impairment::Behind, self.lag.is_behind() || is_stalled);
         readiness.impair(Impairment::Forked, cluster.status.is_forked);
+        let serves_naming = self.node.shared.tables.modules().local().serves(Module::Naming);
+        let lists_instances = |node: &u64| {
+            cluster.peer(*node).is_some_and(|of| of.view.function_mode.serves(Module::Naming))
+        };
+        let has_replacement = assessment.replacements.iter().any(lists_instances);
+        readiness.impair(Impairment::IncompleteView, serves_naming && has_replacement);
         if let Some(is_superseded) = cluster.is_superseded() {
             readiness.impair(Impairment::Foreign, is_superseded);
         }
@@ -127,7 +180,7 @@ impl Monitor {
         });
     }
 
-    fn update_budget(&mut self, cluster: &Assessment<'_>) {
+    fn update_budget(&mut self, cluster: &Survey<'_>) {
         let reported = cluster.peers().filter(|hello| hello.view.memory_limit > 0);
         let limits = reported.filter_map(|of| Some((of.identity?.node, of.view.memory_limit)));
         self.memory_limits.extend(limits);
@@ -137,10 +190,10 @@ impl Monitor {
         self.node.shared.tables.budget().set_peer_limit(smallest);
     }
 
-    fn raise_alerts(&mut self, cluster: &Assessment<'_>) {
+    fn raise_alerts(&mut self, cluster: &Survey<'_>, assessment: &Assessment) {
         let shared = &self.node.shared;
         let is_behind = shared.readiness.has(Impairment::Behind);
-        if cluster.has_quorum() {
+        if assessment.has_quorum {
             self.quorum_at = Some(now());
         }
         // A leadership transfer is not a loss of quorum.
@@ -163,6 +216,9 @@ impl Monitor {
         ] {
             self.set_alert(name, is_raised.then(|| message.to_owned()));
         }
+        let missing = addresses_of(cluster, &assessment.missing);
+        let message = || format!("{INCOMPLETE}: {missing}");
+        self.set_alert("incomplete-view", (!missing.is_empty()).then(message));
         let failing = self.node.distro.links_down();
         let message = || format!("{LINKS_DOWN}: {}", failing.join(", "));
         self.set_alert("links-down", (!failing.is_empty()).then(message));
@@ -196,7 +252,7 @@ impl Monitor {
     }
 
     /// Updates what this node reports to the others.
-    fn publish_view(&self, cluster: &Assessment<'_>) {
+    fn publish_view(&self, cluster: &Survey<'_>, assessment: &Assessment) {
         let (node, status) = (&self.node, cluster.status);
         let leader = status.members.iter().find(|(id, ..)| Some(*id) == status.leader);
         node.me.view.replace(View {
@@ -209,21 +265,20 @@ impl Monitor {
             awaits_clients: node.awaits_clients.get(),
             memory_limit: node.shared.tables.budget().limit(),
             function_mode: node.shared.tables.modules().local(),
+            report: Some(assessment.report.clone()),
             ..View::default()
         });
         let clients = CONNECTIONS[..5].iter().map(|gauge| node.shared.metrics.gauge(*gauge));
         node.me.clients.set(clients.sum());
     }
 
-    fn publish_members(&mut self, cluster: &Assessment<'_>) {
+    fn publish_members(&mut self, cluster: &Survey<'_>) {
         let (node, status) = (self.node.clone(), cluster.status);
         let differences = node.distro.differences();
         let mut members = BTreeMap::<&str, Member>::new();
         for (id, address, is_voter) in &status.members {
             let differ = differences.iter().find(|(at, _)| at == address).and_then(|of| of.1);
-            let hello =
-                cluster.peers().find(|hello| hello.identity.is_some_and(|of| of.node == *id));
-            let (standing, clients) = match hello {
+            let (standing, clients) = match cluster.peer(*id) {
                 _ if *id == status.node => (Standing::Own, Some(node.me.clients.get())),
                 // Instances are exchanged only once this node is a member.
                 Some(hello) if differ.is_some() || !node.is_member.get() => {
@@ -235,7 +290,7 @@ impl Monitor {
                 address: address.clone(),
                 node: *id,
                 standing,
-                leads: cluster.has_quorum() && status.leader == Some(*id),
+                leads: cluster.leader() == Some(*id),
                 is_voter: *is_voter,
                 lag: status.follower_lag.get(id).copied(),
                 differ,
@@ -278,42 +333,18 @@ impl Monitor {
     }
 }
 
-/// Sheds all clients while this node is impaired and another one is ready. Otherwise sends some to
-/// the least loaded node if this one has many more than the others.
-async fn redirect_clients(node: Rc<Node>, group: Group<Replica>) {
-    loop {
-        sleep(Duration::from_secs(REDIRECT_SECONDS)).await;
-        let (status, observations) = (group.status(), node.prober.observations());
-        let cluster = node.assess(&status, &observations);
-        // Clients are sent only to nodes that serve every module that this node serves.
-        let mode = node.shared.tables.modules().local();
-        let is_eligible =
-            |hello: &Hello| hello.is_ready() && hello.view.function_mode.includes(mode);
-        let has_alternative = cluster.peers().chain(cluster.foreign()).any(is_eligible);
-        let own = node.me.clients.get();
-        match node.shared.readiness.get() {
-            State::Impaired if has_alternative => redirect(&node, |_| own, None).await,
-            State::Up if node.settings.balances && !node.distro.awaits_clients() => {
-                // Clients may still be on their way to a node that has just started.
-                let others = cluster.peers().filter(|hello| hello.is_settled && is_eligible(hello));
-                let others: Vec<_> = others.map(|of| (of.address.clone(), of.clients)).collect();
-                let Some((count, to)) = surplus(own, &others, REDIRECT_SECONDS) else { continue };
-                let Some((ip, port)) = to.rsplit_once(':') else { continue };
-                let cores = u64::from(node.shared.cores);
-                let share = |core: u16| (count + cores - 1 - u64::from(core)) / cores;
-                redirect(&node, share, Some(Place { ip: ip.into(), port: port.into() })).await;
-            }
-            _ => {}
-        }
-    }
+fn addresses_of(cluster: &Survey<'_>, nodes: &[u64]) -> String {
+    nodes.iter().filter_map(|node| cluster.address(*node)).collect::<Vec<_>>().join(", ")
 }
 
-/// Asks `count(core)` clients of each core to reconnect, to `to` or to a server of their choice.
-async fn redirect(node: &Node, count: impl Fn(u16) -> u64, to: Option<Place>) {
-    for core in 0..node.shared.cores {
-        let reset = Reset { which: Which::Any(count(core) as usize), to: to.clone() };
-        let call = Call::Reset { core: Core(core), reset: Box::new(reset) };
-        // A busy core keeps its clients until the next round.
-        let _ = node.shared.shard_client.ask(call).await;
+fn log_visibility(cluster: &Survey<'_>, previous: &Assessment, assessment: &Assessment) {
+    if assessment.visibility == Visibility::Complete {
+        tracing::info!(target: "nacre::cluster::distro", "resumed the expiry of retained instances");
+    } else if previous.visibility == Visibility::Complete {
+        tracing::info!(
+            target: "nacre::cluster::distro",
+            members = addresses_of(cluster, &assessment.unreachable),
+            "members are unreachable; retaining their instances"
+        );
     }
 }

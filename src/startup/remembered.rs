@@ -14,10 +14,9 @@ use nacre_node::telemetry::metrics;
 use nacre_runtime::executor::{now, run_blocking, sleep, spawn, within};
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::distro::item::Items;
-use nacre_shards::distro::returns::Returns;
+use nacre_shards::distro::retention::{Conditions, Departure};
 use nacre_shards::distro::{Part, Peer, Reply, Request};
 use nacre_shards::key::{Core, Map};
-use nacre_shards::limits::SLOW_REDO_MS;
 use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
 use nacre_storage::at_rest::SmallFileCipher;
@@ -29,8 +28,8 @@ use std::{fs, io};
 /// Time after the start within which providers register again.
 pub const REDO: Duration = Duration::from_secs(15);
 
-/// Interval of checking whether a partition has ended.
-const PARTITION_POLL: Duration = Duration::from_secs(1);
+/// Interval of checking whether instances of the last run have expired.
+const EXPIRY_POLL: Duration = Duration::from_millis(250);
 
 /// Interval of appending changes to the file.
 const WRITE_EVERY: Duration = Duration::from_secs(1);
@@ -120,29 +119,29 @@ impl Remembered {
 
     /// Drops them when their clients had time to register again.
     async fn expire(self) {
-        let (began, mut returns) = (now(), Returns::of(self.forget_part(Part::Moved).await));
+        let (began, mut departure) = (now(), Departure::LAST_RUN);
         loop {
-            self.wait(REDO).await;
-            let outstanding = self.forget_part(Part::Moved).await;
-            if !returns.continues(outstanding, (now() - began).as_millis() as u64) {
-                break;
+            sleep(EXPIRY_POLL).await;
+            let elapsed_ms = (now() - began).as_millis() as u64;
+            let Some(part) = departure.due(elapsed_ms, self.conditions().await) else { continue };
+            let outstanding = self.forget_part(part).await;
+            if part == Part::All {
+                return;
             }
-            tracing::info!(
-                target: "nacre::boot::remembered",
-                outstanding,
-                "retaining the instances of the previous run while their clients return"
-            );
+            if departure.swept(elapsed_ms, part, 0, outstanding) {
+                tracing::info!(
+                    target: "nacre::boot::remembered",
+                    outstanding,
+                    "retaining the instances of the previous run while their clients return"
+                );
+            }
         }
-        self.forget_part(Part::PromptRedo).await;
-        self.wait(Duration::from_millis(SLOW_REDO_MS) - REDO).await;
-        self.forget().await;
     }
 
-    /// Waits for a delay, and then while a member is unreachable: clients may be connected to it.
-    async fn wait(&self, delay: Duration) {
-        sleep(delay).await;
-        while self.ask(Core(0), Request::IsPartitioned).await == Reply::IsPartitioned(true) {
-            sleep(PARTITION_POLL).await;
+    async fn conditions(&self) -> Conditions {
+        match self.ask(Core(0), Request::Conditions).await {
+            Reply::Conditions(conditions) => conditions,
+            other => unreachable!("{other:?} is no reply to a request for the conditions"),
         }
     }
 

@@ -7,7 +7,7 @@ use nacre_testkit::testbed::{DEADLINE, Testbed, throughout, wait_for, wait_until
 use rustix::process::Signal;
 use std::time::Duration;
 
-const ALL: [usize; 3] = [0, 1, 2];
+pub const ALL: [usize; 3] = [0, 1, 2];
 
 /// A grace period that no test outlasts.
 const LONG_GRACE: &str = "nacre.naming.redirect-grace-ms=3600000";
@@ -15,28 +15,28 @@ const LONG_GRACE: &str = "nacre.naming.redirect-grace-ms=3600000";
 /// Longer than the interval of digest comparisons, which repair or remove stale copies.
 const COMPARISON: Duration = Duration::from_secs(5);
 
-fn connect(bed: &Testbed, node: usize) -> Client {
+pub fn connect(bed: &Testbed, node: usize) -> Client {
     let address = bed[node].endpoint().grpc();
     let mut client = Client::connect(address, Profile::default()).expect("connect");
     client.set_call_timeout(DEADLINE);
     client
 }
 
-fn provide(bed: &Testbed, node: usize, service: &str) -> Client {
+pub fn provide(bed: &Testbed, node: usize, service: &str) -> Client {
     let client = connect(bed, node);
     let own = instance("192.0.2.1", 80, &[]);
     client.register(&ServiceName::public(service), &own).expect("register");
     client
 }
 
-fn wait_listed(bed: &Testbed, nodes: &[usize], service: &str, count: usize) {
+pub fn wait_listed(bed: &Testbed, nodes: &[usize], service: &str, count: usize) {
     for &node in nodes {
         let what = format!("node {node} to list {count} instances of {service}");
         wait_until(&what, || bed[node].endpoint().instances(service) == Ok(count));
     }
 }
 
-fn assert_listed(bed: &Testbed, nodes: &[usize], service: &str, count: usize) {
+pub fn assert_listed(bed: &Testbed, nodes: &[usize], service: &str, count: usize) {
     for &node in nodes {
         assert_eq!(bed[node].endpoint().instances(service), Ok(count), "{service} on node {node}");
     }

@@ -3,6 +3,7 @@
 
 use super::Item;
 use super::item::Run;
+use crate::limits::SLOW_REDO_MS;
 use bytes::{Buf, BufMut, Bytes};
 
 // The kinds share one number space with those of `item`.
@@ -14,7 +15,7 @@ const SHUTDOWN: u8 = 12;
 const CORE_LINKS: u8 = 14;
 
 /// Which of a departed node's publications are still listed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Stage {
     All,
     /// Those of services that would lose too much at once, and those of [`Stage::SlowRedo`].
@@ -31,6 +32,8 @@ pub struct Expiry {
     pub left_ms: u32,
     /// Time until [`Stage::SlowRedo`] ends.
     pub slow_left_ms: u32,
+    /// Time since the node's last message.
+    pub elapsed_ms: u32,
 }
 
 /// The end of the held items.
@@ -67,6 +70,7 @@ impl Control {
                 put_head(&mut bytes, HELD_EXPIRY, *run, expiry.left_ms);
                 bytes.put_u32_le(expiry.slow_left_ms);
                 bytes.put_u8(expiry.stage as u8);
+                bytes.put_u32_le(expiry.elapsed_ms);
             }
             Self::Held { run, left_ms, item } => {
                 put_head(&mut bytes, HELD, *run, *left_ms);
@@ -96,7 +100,11 @@ impl Control {
                 let slow_left_ms = item.try_get_u32_le().ok()?;
                 let stages = [Stage::All, Stage::Spared, Stage::SlowRedo];
                 let stage = *stages.get(usize::from(item.try_get_u8().ok()?))?;
-                Some(Self::HeldExpiry { run, expiry: Expiry { stage, left_ms, slow_left_ms } })
+                // Releases before 0.2.0 do not send it.
+                let implied_ms = (SLOW_REDO_MS as u32).saturating_sub(slow_left_ms);
+                let elapsed_ms = item.try_get_u32_le().unwrap_or(implied_ms);
+                let expiry = Expiry { stage, left_ms, slow_left_ms, elapsed_ms };
+                Some(Self::HeldExpiry { run, expiry })
             }
             HELD => {
                 let (run, left_ms) = take_head(&mut item)?;
@@ -141,10 +149,10 @@ mod tests {
         let head = |kind: u8, rest: &[u8]| {
             [&[kind, 7, 0, 0, 0, 0, 0, 0, 0, 8, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0], rest].concat()
         };
-        let expiry = Expiry { stage: Stage::Spared, left_ms: 9, slow_left_ms: 258 };
+        let expiry = Expiry { stage: Stage::Spared, left_ms: 9, slow_left_ms: 258, elapsed_ms: 4 };
         for (control, bytes) in [
             (Control::Held { run, left_ms: 9, item: Bytes::from_static(b"x") }, head(5, b"x")),
-            (Control::HeldExpiry { run, expiry }, head(10, &[2, 1, 0, 0, 1])),
+            (Control::HeldExpiry { run, expiry }, head(10, &[2, 1, 0, 0, 1, 4, 0, 0, 0])),
             (Control::HeldAll(None), vec![6]),
             (Control::HeldAll(Some(HeldEnd { is_complete: false, is_relay: true })), vec![6, 2]),
             (Control::RelayRequest { synced: vec![3] }, vec![11, 3, 0, 0, 0, 0, 0, 0, 0]),
@@ -156,6 +164,8 @@ mod tests {
             assert_eq!(Control::decode(&bytes.into()), Some(control));
         }
         let whole = Bytes::from(head(10, &[2, 1, 0, 0, 1]));
+        let expiry = Expiry { elapsed_ms: 120_000 - 258, ..expiry };
+        assert_eq!(Control::decode(&whole), Some(Control::HeldExpiry { run, expiry }));
         assert!((0..whole.len()).all(|length| Control::decode(&whole.slice(..length)).is_none()));
         assert_eq!(Control::decode(&item::shown(1).into()), None);
     }

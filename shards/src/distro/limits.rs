@@ -29,3 +29,24 @@ pub const RETURNING_MIN: u32 = 100;
 
 /// Milliseconds after which returning clients no longer extend a retention.
 pub const RETURN_WAIT_MS_MAX: u64 = 900_000;
+
+/// Milliseconds for which a member's instances may be missing before this node reports that, and
+/// gives up its health checks. Longer than the age of a peer's report.
+pub const INCOMPLETE_REPORT_MS: u64 = 3_000;
+
+/// Milliseconds for which they may be missing before this node is not ready.
+pub const INCOMPLETE_UNREADY_MS: u64 = 10_000;
+
+/// Milliseconds for which a voter must have more links than the leader to replace it. With the
+/// timeout of a probe, writes resume within 10 s.
+pub const LEADER_TRANSFER_MS: u64 = 2_000;
+
+/// Milliseconds after the return of a quorum in which nothing expires yet.
+pub const RECONNECT_GRACE_MS: u64 = 15_000;
+
+/// Milliseconds between sweeps for the silent HTTP clients of a departed node.
+pub const SILENT_SWEEP_MS: u64 = 2_000;
+
+/// Consecutive heartbeats of one client that an isolated node rejects. A client that still sends
+/// all of them here has no other node.
+pub const REJECTED_HEARTBEATS_MAX: u8 = 8;

@@ -25,6 +25,7 @@ use super::item::{self, Items, Run};
 use super::link::{self, LinkRequest, SlotRange};
 use super::message::{self, Differences, Encoded};
 use super::queue::Waiting;
+use super::retention::Departure;
 use super::{Handover, Members, Part, Reachability, Reply, Request};
 use crate::key::{Core, Map, Peer, SLOTS};
 use crate::limits::PEERS_MAX;
@@ -65,8 +66,6 @@ pub enum Act {
     Spared { node: u64, services: u32 },
     /// For the log: what clients of a node published is dropped, and so many services lost much.
     Dropped { node: u64, services: u32 },
-    /// For the log: nothing expires because of these members; none if expiry resumes.
-    Unreachable { addresses: Vec<String> },
 }
 
 /// Who sends a message.
@@ -104,7 +103,9 @@ pub struct Peers {
     telling: Option<u32>,
     members: Members,
     reachability: Reachability,
-    /// How long an unreachable member suspends the expiry of retained instances.
+    /// The nodes that must not own health checks.
+    excluded: Vec<u64>,
+    /// `nacre.naming.unreachable-retention-ms`.
     retention_ms: u64,
     /// The take-over has brought every instance.
     is_complete: bool,
@@ -133,6 +134,7 @@ impl Peers {
             telling: None,
             members: Members::default(),
             reachability: Reachability::default(),
+            excluded: Vec::new(),
             retention_ms,
             is_complete: false,
             first_tick_ms: None,
@@ -173,7 +175,7 @@ impl Peers {
         for address in addresses {
             if !self.feeds.contains_key(address) {
                 let number = self.next_number();
-                self.feeds.insert(address.clone(), Feed::new(number, now_ms + self.retention_ms));
+                self.feeds.insert(address.clone(), Feed::new(number));
             }
         }
         self.greet(now_ms);
@@ -185,10 +187,10 @@ impl Peers {
         self.ticked_ms = now_ms;
         self.update_links(now_ms);
         self.greet(now_ms);
-        self.update_reachability(now_ms);
+        self.update_senders(now_ms);
         self.tell_members(now_ms);
         self.request_relay(now_ms);
-        self.forget_lost(now_ms);
+        self.sweep_departed(now_ms);
     }
 
     /// After a time in which this process did not run, meets all nodes again. Clients may have
@@ -205,7 +207,6 @@ impl Peers {
         for feed in self.feeds.values_mut() {
             parked.append(&mut feed.parked);
             feed.fail(now_ms);
-            feed.retained_until_ms += gap_ms;
             // Answers to what was sent before do not count, nor does a repair that was under way.
             self.last_number = self.last_number.wrapping_add(1);
             (feed.number, feed.repairs) = (self.last_number, false);
@@ -411,6 +412,7 @@ impl Peers {
         let senders = self.senders.values().filter(answers);
         let mut nodes: Vec<u64> = senders.map(|sender| sender.run.node).collect();
         nodes.push(self.own);
+        nodes.retain(|node| !self.excluded.contains(node));
         nodes.sort_unstable();
         nodes.dedup();
         let members = Members { own: self.own, nodes };
@@ -452,7 +454,7 @@ impl Peers {
         let gone = self.senders.iter_mut().filter(|(_, sender)| is_it(sender) && !sender.is_gone);
         let mut departed = Vec::new();
         for (peer, sender) in gone {
-            sender.is_gone = true;
+            (sender.is_gone, sender.departure) = (true, Departure::NODE);
             departed.push(*peer);
         }
         for peer in departed {

@@ -10,7 +10,7 @@ use crate::home::conns::table::Table;
 use crate::home::push::id;
 use crate::home::turn::{Phase, Turn};
 use crate::key::ConnKey;
-use crate::limits::{INSPECTION_ROWS_MAX, REDIRECT_TIMEOUT_MS};
+use crate::limits::{INSPECTION_ROWS_MAX, OPTIONAL_REDIRECT_MS, REDIRECT_TIMEOUT_MS};
 use crate::message::effect::{CloseReason, Effect};
 use crate::message::profile::Module;
 use crate::message::reset::{Place, Reset, Which};
@@ -129,6 +129,10 @@ impl HomeState {
             {
                 CloseReason::TooSlow
             }
+            (_, Waiting::OptionalReset) => {
+                connection.waiting = Waiting::Nothing;
+                return self.arm_connection(conn.slot, now_ms);
+            }
             _ => return self.detect(conn, turn),
         };
         self.close(conn, reason, turn);
@@ -166,6 +170,7 @@ impl HomeState {
         }
         match connection.waiting {
             Waiting::Nothing => return false,
+            Waiting::OptionalReset => {}
             // The Java SDK acknowledges before it reconnects, and takes a close in between for a
             // failure. It then reconnects twice, and drops what it has registered on the way.
             Waiting::Reset
@@ -223,22 +228,40 @@ impl HomeState {
         }
     }
 
-    /// Tells some clients to connect elsewhere. Those that stay connected are closed.
+    /// Tells some clients to connect elsewhere.
     pub(crate) fn reset(&mut self, reset: &Reset, turn: &mut Turn<'_>) {
         let registered = |connection: &Connection| connection.stage == Stage::Registered;
+        // Lock clients are not rebalanced. They do leave a node that cannot write, which names no
+        // target, because they cannot renew there.
+        let is_eligible = |it: &Connection| {
+            (reset.to.is_none() || self.profiles.get(it.profile).module != Module::Lock)
+                && (reset.which != Which::Subscribers || it.subscriptions.count > 0)
+        };
+        let mut next = |count| self.table.next_clients(&mut self.reset_from, count, is_eligible);
         let conns = match &reset.which {
             Which::These(conns) => conns.clone(),
-            // Lock clients are not rebalanced. They do leave an impaired node, which names no
-            // target, because they cannot renew there.
-            Which::Any(count) => self.table.next_clients(&mut self.reset_from, *count, |it| {
-                reset.to.is_none() || self.profiles.get(it.profile).module != Module::Lock
-            }),
+            Which::Any(count) => next(*count),
+            Which::Subscribers | Which::Optional => next(INSPECTION_ROWS_MAX),
         };
         for conn in conns.iter().take(INSPECTION_ROWS_MAX) {
-            if self.table.get(*conn).is_some_and(registered) {
-                self.send_reset_to(*conn, reset.to.as_ref(), turn);
+            match reset.which {
+                _ if !self.table.get(*conn).is_some_and(registered) => {}
+                Which::Optional => self.send_optional_reset(*conn, reset.to.as_ref(), turn),
+                _ => self.send_reset_to(*conn, reset.to.as_ref(), turn),
             }
         }
+    }
+
+    /// The client's instances are retained only if it leaves, because it may have no other node.
+    fn send_optional_reset(&mut self, conn: ConnKey, to: Option<&Place>, turn: &mut Turn<'_>) {
+        let is_free = |it: &&mut Connection| it.waiting == Waiting::Nothing && !it.congested;
+        let Some(connection) = self.table.get_mut(conn).filter(is_free) else { return };
+        let number = connection.next_request();
+        connection.waiting = Waiting::OptionalReset;
+        connection.waiting_number = number as u32;
+        connection.waiting_until = (turn.lived_ms as u32).wrapping_add(OPTIONAL_REDIRECT_MS);
+        push_reset(conn, number, to, turn);
+        self.arm_connection(conn.slot, turn.lived_ms);
     }
 
     /// Tells a registered client to connect elsewhere; closes a connection without a completed
@@ -271,12 +294,16 @@ impl HomeState {
             self.lanes.send_or_queue(self.map.owner(service), request, turn);
         }
         if !connection.congested {
-            let to = to.map(|to| response::naming::Redirect { ip: &to.ip, port: &to.port });
-            let body = response::naming::connect_reset(id::of_connection(number), to, None);
-            turn.effects.push(Effect::Push { conn, body });
+            push_reset(conn, number, to, turn);
         }
         self.arm_connection(conn.slot, now_ms);
     }
+}
+
+fn push_reset(conn: ConnKey, number: u64, to: Option<&Place>, turn: &mut Turn<'_>) {
+    let to = to.map(|to| response::naming::Redirect { ip: &to.ip, port: &to.port });
+    let body = response::naming::connect_reset(id::of_connection(number), to, None);
+    turn.effects.push(Effect::Push { conn, body });
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use crate::key::ConnKey;
 
-/// An operator's request to redirect some connections of one home core to another server.
+/// A request to redirect some connections of one home core to another server.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Reset {
     pub which: Which,
@@ -16,6 +16,10 @@ pub enum Which {
     These(Vec<ConnKey>),
     /// So many, others each time.
     Any(usize),
+    /// As many subscribers of services as one request may reach.
+    Subscribers,
+    /// As many clients as one request may reach. Unlike the others, those that stay are not closed.
+    Optional,
 }
 
 /// The address of a server to connect to.

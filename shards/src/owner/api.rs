@@ -1,6 +1,6 @@
 //! HTTP API calls on the owner core of their service.
 
-use crate::distro::NodeSet;
+use crate::distro::Route;
 use crate::distro::registration::Registration;
 use crate::key::ServiceKey;
 use crate::limits::LIST_BYTES_MAX;
@@ -21,11 +21,11 @@ type Outcome = Result<Answer, Refused>;
 
 impl OwnerState {
     pub(super) fn open(&mut self, now: Now, order: CheckedCall) -> Answer {
-        self.open_via(now, order, NodeSet::LOCAL)
+        self.open_via(now, order, Route::DIRECT)
     }
 
     /// Executes a call that its client has sent to the node `via`.
-    pub(super) fn open_via(&mut self, now: Now, order: CheckedCall, via: NodeSet) -> Answer {
+    pub(super) fn open_via(&mut self, now: Now, order: CheckedCall, via: Route) -> Answer {
         let outcome = match order {
             CheckedCall::Register { service, host, beats } => {
                 let registration = self.registration(now, &service, host.ip(), host.port());
@@ -93,7 +93,7 @@ impl OwnerState {
         key: &ServiceKey,
         (host, beats): (Host, Beats),
         registration: Registration,
-        via: NodeSet,
+        via: Route,
     ) -> Outcome {
         let (lived_ms, times) = (self.run_time_ms(now), self.times(beats));
         let publication = Box::new(Publication::One(host));
@@ -131,13 +131,14 @@ impl OwnerState {
                 at
             }
         };
-        self.heartbeats.add_via(at, via);
+        self.heartbeats.add_route(at, via);
         let publisher = self.heartbeats.publisher(at);
         let (ip, port) = (host.ip().to_owned(), host.port());
         match self.put(now, key, publisher, publication) {
             Ok(id) => {
                 self.replace_earlier(now, id, publisher);
                 self.update_beat_times(id, &ip, port);
+                self.publish_route(id, at);
                 Ok(Answer::Done)
             }
             Err(text) => {
@@ -172,35 +173,48 @@ impl OwnerState {
         key: &ServiceKey,
         address: &Place,
         register: Option<(Host, Beats)>,
-        via: NodeSet,
+        via: Route,
     ) -> Outcome {
         if let Some((id, at)) = self.beating_at(key, address) {
             let lived_ms = self.run_time_ms(now);
-            self.heartbeats.add_via(at, via);
+            if self.heartbeats.add_route(at, via) {
+                self.publish_route(id, at);
+            }
             if self.heartbeats.beat(at, lived_ms, &mut self.wheel) {
                 let publisher = self.heartbeats.publisher(at);
                 self.set_healthy(now, id, publisher, true);
             }
             let interval_ms = self.log.beat_interval(self.heartbeats.interval_ms(at));
-            return Ok(Answer::Beaten { interval_ms });
+            return self.acknowledge_beat(interval_ms, self.heartbeats.may_fail_over(at));
         }
         // Old clients repeat what they had registered first, whatever came later. So any other
         // registration counts more.
         let repeated = register.map(|(host, beats)| {
             (host, beats, self.first_registration(key, &address.ip, address.port))
         });
-        let mut taken_over = self.beating_elsewhere(now, key, address);
-        // The other node may have missed beats that went to this one.
-        let via = taken_over.as_mut().map_or(via, |(host, ..)| {
+        let taken_over = self.beating_elsewhere(now, key, address);
+        let is_roaming = taken_over.as_ref().is_some_and(|(.., is_roaming)| *is_roaming);
+        let via = if is_roaming { Route::ROAMING } else { via };
+        let taken_over = taken_over.map(|(mut host, beats, registration, _)| {
+            // The other node may have missed beats that went to this one.
             host.set_healthy(true);
-            NodeSet::ANY_PEER
+            (host, beats, registration)
         });
         let Some((host, beats, registration)) = taken_over.or(repeated) else {
             return Ok(Answer::UnknownInstance);
         };
         let interval_ms = self.log.beat_interval(self.times(beats).interval);
         self.register(now, key, (host, beats), registration, via)?;
-        Ok(Answer::Beaten { interval_ms })
+        self.acknowledge_beat(interval_ms, is_roaming)
+    }
+
+    /// The beat has been recorded either way. After an error, SDKs repeat it on their next server,
+    /// so it also reaches the quorum.
+    fn acknowledge_beat(&self, interval_ms: u32, may_fail_over: bool) -> Outcome {
+        match may_fail_over && self.retention.reachability.rejects_heartbeats {
+            true => Err(Refused::busy("This node has no quorum; send heartbeats to another one.")),
+            false => Ok(Answer::Beaten { interval_ms }),
+        }
     }
 
     fn open_detail(&mut self, key: &ServiceKey, address: &Place) -> Outcome {

@@ -6,8 +6,10 @@
 
 use crate::containers::index::Index;
 use crate::containers::slab::Slab;
-use crate::distro::NodeSet;
+use crate::distro::Route;
+use crate::distro::limits::REJECTED_HEARTBEATS_MAX;
 use crate::distro::registration::Registration;
+use crate::distro::retention::{Cause, Retained};
 use crate::key::ClientKey;
 use crate::limits::BEATING_PER_CORE_MAX;
 use crate::naming::host::Beats;
@@ -83,7 +85,9 @@ struct Record {
     registered: Registration,
     tick: Tick,
     /// The nodes to which its client has sent requests.
-    via: NodeSet,
+    route: Route,
+    /// Beats that have arrived here without a gap.
+    streak: u8,
     healthy: bool,
 }
 
@@ -158,7 +162,8 @@ impl HeartbeatTable {
             name: registered,
             registered,
             tick: NO_TICK,
-            via: NodeSet::EMPTY,
+            route: Route::NONE,
+            streak: 0,
             healthy,
         });
         self.index.insert(&(service, ip, port), at);
@@ -228,6 +233,9 @@ impl HeartbeatTable {
     /// Records a beat. Returns true if the instance was unhealthy.
     pub fn beat(&mut self, at: u32, now_ms: u64, wheel: &mut Wheel) -> bool {
         let record = &mut self.records[at];
+        let has_gap =
+            now_ms.saturating_sub(record.last_ms) > u64::from(record.times.interval) * 3 / 2;
+        record.streak = if has_gap { 0 } else { record.streak.saturating_add(1) };
         record.last_ms = now_ms;
         if std::mem::replace(&mut record.healthy, true) {
             return false;
@@ -236,20 +244,33 @@ impl HeartbeatTable {
         true
     }
 
-    /// Notes that its client sends requests to these nodes.
-    pub fn add_via(&mut self, at: u32, nodes: NodeSet) {
-        self.records[at].via.extend(nodes);
+    /// Notes where its client has sent a request. Returns whether that changed its route.
+    pub fn add_route(&mut self, at: u32, via: Route) -> bool {
+        let route = &mut self.records[at].route;
+        let added = route.and(via);
+        std::mem::replace(route, added) != added
     }
 
-    /// Whether its beats may have gone to these nodes, which were unreachable until `until_ms`, and
-    /// its client has not had a full timeout since.
-    pub fn is_excused(&self, at: u32, (nodes, until_ms): (NodeSet, u64), now_ms: u64) -> bool {
-        self.records.get(at).is_some_and(|record| {
-            let timeout_ms = u64::from(record.times.timeout.min(record.times.delete));
-            // A client that has used several nodes may use any.
-            let via = if record.via.has_several() { NodeSet::ALL } else { record.via };
-            via.intersects(nodes) && now_ms <= until_ms.saturating_add(timeout_ms)
-        })
+    pub fn route(&self, at: u32) -> Route {
+        self.records[at].route
+    }
+
+    /// Whether its client uses several nodes, and may still reach another one.
+    pub fn may_fail_over(&self, at: u32) -> bool {
+        let record = &self.records[at];
+        record.route == Route::ROAMING && record.streak < REJECTED_HEARTBEATS_MAX
+    }
+
+    /// The facts that decide whether its missing beats have a consequence. A client that has only
+    /// used one of the `unreachable` members shares the fate of that member's other clients.
+    pub fn retained(&self, at: u32, unreachable: &[Route], now_ms: u64) -> Option<Retained> {
+        let record = self.records.get(at)?;
+        let cause = match unreachable.contains(&record.route) {
+            true => Cause::Departure,
+            // The timer of the record enforces its timeout.
+            false => Cause::Heartbeats { timeout_ms: 0 },
+        };
+        Some(Retained::new(cause, now_ms.saturating_sub(record.last_ms)))
     }
 
     pub fn remove(&mut self, at: u32) {

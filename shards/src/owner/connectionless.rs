@@ -58,14 +58,7 @@ impl OwnerState {
                 Timer::Check(at) => {
                     self.with_checks(now, |checks, means| checks.look(at, tick, means));
                 }
-                Timer::Heartbeat(at)
-                    if !judges
-                        || self.heartbeats.is_excused(
-                            at,
-                            self.retention.last_partition,
-                            lived_ms,
-                        ) =>
-                {
+                Timer::Heartbeat(at) if !judges || self.retains_silent(at, lived_ms) => {
                     self.heartbeats.look_later(at, tick, lived_ms, &mut self.wheel);
                 }
                 Timer::Heartbeat(at) => {

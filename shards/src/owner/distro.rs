@@ -1,7 +1,7 @@
 //! How the owner core exchanges publications with other nodes ([`crate::distro`]).
 
 use crate::distro::item::{Change, Items, Origin};
-use crate::distro::{NodeSet, Peer, REPLY_BYTES, Reply, Request, item};
+use crate::distro::{Peer, REPLY_BYTES, Reply, Request, Route, item};
 use crate::key::{ClientKey, Core, Home, ServiceKey};
 use crate::limits::CLEANED_PER_TICK_MAX;
 use crate::message::CoreReply;
@@ -20,6 +20,7 @@ impl OwnerState {
     /// This node has others beside it.
     pub fn replicate(&mut self) {
         self.distro = Some(Exchange::new(self.map, self.core));
+        self.log.cleanup_since_ms = None;
     }
 
     /// Carries out a request of the cluster's links. `None` if it is answered later, by
@@ -47,12 +48,11 @@ impl OwnerState {
                 Reply::Done
             }
             Request::Reachability(reachability) => {
-                self.retention.set_reachability(self.run_time_ms(now), reachability);
+                self.log.block_cleanup(now, reachability.blocks_cleanup);
+                self.retention.reachability = reachability;
                 Reply::Done
             }
-            Request::IsPartitioned => {
-                Reply::IsPartitioned(self.retention.reachability.is_partitioned())
-            }
+            Request::Conditions => Reply::Conditions(self.retention.reachability.conditions),
             Request::Carry { from, call } => {
                 Reply::Carried { answer: self.carry(now, from, &call) }
             }
@@ -113,7 +113,7 @@ impl OwnerState {
     /// Carries out a call that another node has handed over.
     fn carry(&mut self, now: Now, from: u64, call: &[u8]) -> Bytes {
         let answer = match handover::decode(call) {
-            Ok(order) => self.open_via(now, order, NodeSet::from_node(from)),
+            Ok(order) => self.open_via(now, order, Route::via(from)),
             Err(why) => Answer::Refused(Refused::busy(why)),
         };
         handover::encode_answer(&answer).into()

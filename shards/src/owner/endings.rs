@@ -4,7 +4,7 @@
 use crate::distro::hash_of;
 use crate::distro::registration::Registration;
 use crate::key::{self, ClientKey, ServiceKey, mix};
-use crate::limits::{BEATING_PER_CORE_MAX, DISTRO_CHANGES_MAX, DISTRO_FORGET_MS, ENDING_KEPT_MS};
+use crate::limits::{BEATING_PER_CORE_MAX, DISTRO_CHANGES_MAX, ENDING_KEPT_MS};
 use std::collections::{HashMap, VecDeque};
 
 #[derive(Debug, Default)]
@@ -13,7 +13,7 @@ pub struct Endings {
     /// the tick clock, ms.
     ended: HashMap<u64, (Registration, u64)>,
     queue: VecDeque<(u64, u64)>,
-    /// Instances that are still shown, until this time.
+    /// Instances that are still shown, and since when.
     moving: VecDeque<(u64, ServiceKey, ClientKey)>,
 }
 
@@ -54,11 +54,16 @@ impl Endings {
 
     /// Keeps showing an instance for a while.
     pub fn moves(&mut self, now_ms: u64, service: ServiceKey, client: ClientKey) {
-        self.moving.push_back((now_ms + DISTRO_FORGET_MS, service, client));
+        self.moving.push_back((now_ms, service, client));
     }
 
-    /// Forgets what is old. Returns an instance that is to be shown no more.
-    pub fn next_due(&mut self, now_ms: u64) -> Option<(ServiceKey, ClientKey)> {
+    /// Forgets what is old. Returns an instance that is to be shown no more, according to
+    /// the time at which it began to move.
+    pub fn next_due(
+        &mut self,
+        now_ms: u64,
+        has_expired: impl Fn(u64) -> bool,
+    ) -> Option<(ServiceKey, ClientKey)> {
         while let Some((until_ms, number)) = self.queue.front()
             && *until_ms <= now_ms
         {
@@ -68,7 +73,7 @@ impl Endings {
             }
             self.queue.pop_front();
         }
-        self.moving.front().filter(|(until_ms, ..)| *until_ms <= now_ms)?;
+        self.moving.front().filter(|(since_ms, ..)| has_expired(*since_ms))?;
         self.moving.pop_front().map(|(_, service, client)| (service, client))
     }
 }
@@ -86,8 +91,8 @@ mod tests {
             endings.moves(0, service.clone(), client);
         }
         assert_eq!(endings.moving.len(), BEATING_PER_CORE_MAX);
-        assert_eq!(endings.next_due(DISTRO_FORGET_MS - 1), None);
-        assert_eq!(endings.next_due(DISTRO_FORGET_MS), Some((service, client)));
+        assert_eq!(endings.next_due(1, |_| false), None);
+        assert_eq!(endings.next_due(1, |_| true), Some((service, client)));
         assert!(endings.has_room());
     }
 }

@@ -2,14 +2,16 @@
 //! latest, on every node. So a node may take over a client without asking, whatever the others
 //! think of its being there.
 
-use crate::distro::hash_of;
 use crate::distro::registration::Registration;
+use crate::distro::retention::{self, Retained};
+use crate::distro::{Route, hash_of};
 use crate::key::{ClientKey, Peer, ServiceKey};
-use crate::limits::REPLACED_SEARCHED_MAX;
+use crate::limits::{DISTRO_FORGET_MS, REPLACED_SEARCHED_MAX};
 use crate::message::checked_call::Place;
 use crate::message::event::Cause;
 use crate::naming::host::{Beats, Host, Publication};
 use crate::naming::services::{Service, ServiceId};
+use crate::naming::version::Flags;
 use crate::owner::OwnerState;
 use crate::time::Now;
 
@@ -73,25 +75,39 @@ impl OwnerState {
 
     /// An instance that lives by heartbeats and was last judged by another node, and the
     /// registration with which this one takes it over. Its client need not register again: old Java
-    /// clients do so with what they had sent first, whatever came later.
+    /// clients do so with what they had sent first, whatever came later. The last value is whether
+    /// the client uses several nodes.
     pub(super) fn beating_elsewhere(
         &self,
         now: Now,
         key: &ServiceKey,
         address: &Place,
-    ) -> Option<(Host, Beats, Registration)> {
+    ) -> Option<(Host, Beats, Registration, bool)> {
         self.distro.as_ref()?;
         let service = self.services.look(self.services.find(key)?)?;
         let there = registrations(service, &address.ip, address.port);
         let there = there.filter(|(_, client, _)| matches!(client, ClientKey::Remote { .. }));
-        let (of, _, host) = there.max_by_key(|(of, ..)| *of)?;
+        let (of, client, host) = there.max_by_key(|(of, ..)| *of)?;
+        let (version, _) = service.publishers.versioned(client)?;
         let (ip, port) = (&address.ip, address.port);
         let registration = match of {
             // Just later than what it repeats, and earlier than what the client registers next.
             Some(of) => self.registration_at(of.at_ms() + 1, key, ip, port),
             None => self.registration(now, key, ip, port),
         };
-        Some((host.clone().published(), host.beats(), registration))
+        Some((host.clone().published(), host.beats(), registration, Flags::ROAMING.are_in(version)))
+    }
+
+    /// Replicates which nodes a client uses. They need that if this node becomes unreachable.
+    pub(super) fn publish_route(&mut self, id: ServiceId, at: u32) {
+        let flags = match self.heartbeats.route(at) {
+            Route::DIRECT => Flags::DIRECT,
+            Route::ROAMING => Flags::ROAMING,
+            _ => Flags::NONE,
+        };
+        if self.distro.is_some() {
+            self.set_flags(id, self.heartbeats.publisher(at), flags);
+        }
     }
 
     /// Whether nothing later is known of the address than what a client of another node has
@@ -225,13 +241,15 @@ impl OwnerState {
         }
     }
 
-    /// Ends what was not heard of elsewhere in time, unless a member is unreachable.
+    /// Ends what was not heard of elsewhere in time.
     pub(super) fn end_moves(&mut self, now: Now) {
-        if self.retention.reachability.is_partitioned() {
-            return;
-        }
+        let conditions = self.retention.reachability.conditions;
+        let has_expired = |since_ms| {
+            let cause = retention::Cause::Heartbeats { timeout_ms: DISTRO_FORGET_MS };
+            Retained::new(cause, now.tick_ms.saturating_sub(since_ms)).has_expired(conditions)
+        };
         while let Some(distro) = &mut self.distro
-            && let Some((service, client)) = distro.endings.next_due(now.tick_ms)
+            && let Some((service, client)) = distro.endings.next_due(now.tick_ms, has_expired)
         {
             if let Some(id) = self.services.find(&service) {
                 self.take(now, id, client, Cause::Node);

@@ -3,7 +3,8 @@
 //!
 //! The shared tables are authoritative. The owner core keeps what it last saw of each slot and
 //! compares. To remove settings and overrides that are no longer used, it proposes a command with
-//! the revision it saw, and checks again later; no client waits for the result.
+//! the revision it saw, and checks again later; no client waits for the result. In a cluster only
+//! the leader does so, and only if it has seen every member's instances for the whole period.
 
 use crate::budget::usage::Ledger;
 use crate::config::function_mode::Module;
@@ -53,6 +54,9 @@ pub struct Log {
     /// Unlisted services whose explicit settings are to be removed, and since when, by the tick
     /// clock.
     expired: VecDeque<(u64, ServiceId)>,
+    /// Since when this node may propose removals, by the tick clock. Absence before that time is
+    /// no evidence: the instance may have been on a node that this one could not see.
+    pub(super) cleanup_since_ms: Option<u64>,
     /// Services with changes for health checks. Each at most once; `None` while there is no
     /// checker.
     pub checks: Option<VecDeque<ServiceId>>,
@@ -75,8 +79,13 @@ impl Log {
             sweep_left: 0,
             next_sweep_ms: 0,
             expired: VecDeque::new(),
+            cleanup_since_ms: Some(0),
             checks: None,
         }
+    }
+
+    pub(super) fn block_cleanup(&mut self, now: Now, is_blocked: bool) {
+        self.cleanup_since_ms = (!is_blocked).then(|| self.cleanup_since_ms.unwrap_or(now.tick_ms));
     }
 
     /// Number of commands that wait for room.
@@ -290,10 +299,13 @@ impl OwnerState {
     /// Once a tick: ends old claims, removes unused settings and overrides.
     pub(super) fn care(&mut self, now: Now) {
         self.end_claims(now);
-        // Every member proposes these removals, so those that serve naming suffice.
-        if self.log.tables.modules().local().serves(Module::Naming) {
-            self.remove_expired(now);
-            self.sweep(now);
+        let is_due = |since_ms| now.tick_ms >= since_ms + self.rules.expired_metadata_ms;
+        let may_delete = self.log.cleanup_since_ms.is_some_and(is_due);
+        if self.log.tables.modules().is_active(Module::Naming) {
+            if may_delete {
+                self.remove_expired(now);
+            }
+            self.sweep(now, may_delete);
         }
     }
 
@@ -336,7 +348,7 @@ impl OwnerState {
     }
 
     /// Finds overrides of instances that are no longer registered.
-    fn sweep(&mut self, now: Now) {
+    fn sweep(&mut self, now: Now, may_delete: bool) {
         if self.log.sweep_left == 0 && now.tick_ms >= self.log.next_sweep_ms {
             self.log.next_sweep_ms = now.tick_ms + self.rules.metadata_scan_ms;
             self.log.sweep_left = self.log.sweeps.len();
@@ -353,7 +365,7 @@ impl OwnerState {
             if has_any {
                 self.log.sweeps.push_back(id);
             }
-            if !due.is_empty() {
+            if may_delete && !due.is_empty() {
                 let places = due.iter().map(|over| InstanceRef {
                     ip: &over.ip,
                     port: over.port,

@@ -7,11 +7,11 @@
 
 use crate::distro::item::{self, Origin};
 use crate::distro::limits::{RETURN_MS, RETURN_WAIT_MS_MAX};
-use crate::distro::{NodeSet, Part, Reachability, Reply};
+use crate::distro::retention::{self, Decision, Retained, Visibility, decide};
+use crate::distro::{Part, Reachability, Reply};
 use crate::key::{ClientKey, Peer, ServiceKey};
 use crate::limits::{
-    CLEANED_PER_TICK_MAX, DISTRO_COMPARE_MS, DISTRO_FORGET_MS, REPLACED_SEARCHED_MAX,
-    SLOW_RECONNECT_MS, SLOW_REDO_MS,
+    CLEANED_PER_TICK_MAX, DISTRO_COMPARE_MS, REPLACED_SEARCHED_MAX, SLOW_RECONNECT_MS,
 };
 use crate::message::Retain;
 use crate::message::event::Cause;
@@ -26,24 +26,24 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 #[derive(Debug, Default)]
 pub struct Retention {
     pub reachability: Reachability,
-    /// The members that were last unreachable, and until when in running time of the process, ms.
-    pub last_partition: (NodeSet, u64),
     /// Nodes that are gone and whose clients' instances are still listed.
     departed: Vec<Peer>,
     /// By running time of the process in ms, and a sequence number.
-    deadlines: BTreeMap<(u64, u32), Retained>,
+    deadlines: BTreeMap<(u64, u32), Moving>,
     sequence: u32,
     /// Publications of slow SDKs that have superseded a retained one, and until when the end of
     /// their connection counts as part of the same move.
     resumed: HashMap<(ServiceId, ClientKey), u64>,
 }
 
-/// A publication with a deadline, and the running time at which it was retained.
+/// A publication whose client is expected on another node.
 #[derive(Debug, Clone, Copy)]
-struct Retained {
+struct Moving {
     id: ServiceId,
     client: ClientKey,
+    /// The running time at which it was retained.
     since_ms: u64,
+    grace_ms: u64,
 }
 
 impl Retention {
@@ -52,24 +52,9 @@ impl Retention {
         self.sequence
     }
 
-    fn expire_at(&mut self, lived_ms: u64, retained: Retained) {
+    fn expire_at(&mut self, lived_ms: u64, moving: Moving) {
         let sequence = self.next_sequence();
-        self.deadlines.insert((lived_ms, sequence), retained);
-    }
-
-    /// Notes which members are unreachable. Beats that clients send to them do not arrive here.
-    pub(super) fn set_reachability(&mut self, lived_ms: u64, reachability: Reachability) {
-        let before = std::mem::replace(&mut self.reachability, reachability);
-        let (nodes, until_ms) = &mut self.last_partition;
-        if reachability.is_partitioned() && reachability.has_started {
-            if lived_ms > until_ms.saturating_add(DISTRO_FORGET_MS) {
-                *nodes = NodeSet::EMPTY;
-            }
-            nodes.extend(reachability.unreachable);
-            *until_ms = u64::MAX;
-        } else if before.is_partitioned() && before.has_started {
-            *until_ms = lived_ms;
-        }
+        self.deadlines.insert((lived_ms, sequence), moving);
     }
 
     pub(super) fn set_departed(&mut self, peer: Peer, is_gone: bool) {
@@ -134,30 +119,43 @@ impl OwnerState {
         let Some(service) = self.services.get(id) else { return };
         let Some((before, _)) = service.publishers.versioned(client) else { return };
         let added = if why == Retain::SlowRedo { Flags::SLOW_REDO } else { Flags::RETAINED };
-        if !added.are_in(before) {
-            let counter = self.distro.as_mut().map_or(0, |distro| distro.next_version());
-            let version = (Flags::from_version(before) | added).to_version(counter);
-            service.publishers.set_version(client, version);
-            self.unsaved.record(key, client);
-            if let Some(distro) = &mut self.distro {
-                distro.changed(key, client, before, version);
-            }
-        }
+        self.set_flags(id, client, Flags::from_version(before) | added);
         if why == Retain::Disconnected {
-            let least_ms = if Flags::SLOW_REDO.are_in(before) { SLOW_REDO_MS } else { 0 };
-            let since_ms = self.run_time_ms(now);
-            let until_ms = since_ms + self.rules.redirect_grace_ms.max(least_ms);
-            self.retention.expire_at(until_ms, Retained { id, client, since_ms });
+            let (since_ms, grace_ms) = (self.run_time_ms(now), self.rules.redirect_grace_ms);
+            self.retention
+                .expire_at(since_ms + grace_ms, Moving { id, client, since_ms, grace_ms });
         }
     }
 
-    /// Removes publications whose grace period has ended, unless a member is unreachable or so many
-    /// clients are moving that theirs may not have had its turn.
+    /// Replaces the flags of a local publication, and replicates them if they have changed.
+    pub(super) fn set_flags(&mut self, id: ServiceId, client: ClientKey, flags: Flags) {
+        let Some(service) = self.services.get(id) else { return };
+        let Some((before, _)) = service.publishers.versioned(client) else { return };
+        if Flags::from_version(before) == flags {
+            return;
+        }
+        let counter = self.distro.as_mut().map_or(0, |distro| distro.next_version());
+        let version = flags.to_version(counter);
+        service.publishers.set_version(client, version);
+        self.unsaved.record(&service.key, client);
+        if let Some(distro) = &mut self.distro {
+            distro.changed(&service.key, client, before, version);
+        }
+    }
+
+    /// Whether the missing heartbeats of a local HTTP client must have no consequence yet.
+    pub(super) fn retains_silent(&self, at: u32, lived_ms: u64) -> bool {
+        let Reachability { unreachable, conditions, .. } = &self.retention.reachability;
+        let retained = self.heartbeats.retained(at, unreachable, lived_ms);
+        retained.is_some_and(|retained| !retained.has_expired(*conditions))
+    }
+
+    /// Removes the publications of redirected clients that have not registered again in time.
     pub(super) fn expire_retained(&mut self, now: Now) {
         let lived_ms = self.run_time_ms(now);
         self.retention.resumed.retain(|_, until_ms| lived_ms < *until_ms);
         let moving = self.retention.deadlines.len() as u64 * u64::from(self.map.cores);
-        let turn_ms = match self.retention.reachability.awaits_clients {
+        let returning_ms = match self.retention.reachability.awaits_clients {
             true => RETURN_WAIT_MS_MAX,
             false => (moving * RETURN_MS).min(RETURN_WAIT_MS_MAX),
         };
@@ -166,18 +164,28 @@ impl OwnerState {
             && let Some(first) = self.retention.deadlines.first_entry()
             && first.key().0 <= lived_ms
         {
-            let retained @ Retained { id, client, since_ms } = first.remove();
+            let moving @ Moving { id, client, since_ms, grace_ms } = first.remove();
             let service = self.services.look(id);
-            if service.is_none_or(|service| service.publishers.get(client).is_none()) {
+            let Some((version, _)) = service.and_then(|of| of.publishers.versioned(client)) else {
                 continue;
-            }
+            };
             left -= 1;
-            if self.retention.reachability.is_partitioned() || lived_ms < since_ms + turn_ms {
-                self.retention.expire_at(lived_ms + DISTRO_COMPARE_MS, retained);
-            } else if matches!(client, ClientKey::Remote { .. }) {
-                self.take(now, id, client, Cause::Node);
-            } else {
-                self.take(now, id, client, Cause::Disconnect);
+            let retained = Retained {
+                cause: retention::Cause::Redirect { grace_ms },
+                is_slow_sdk: is_slow_sdk(client, version),
+                returning_ms,
+                elapsed_ms: lived_ms.saturating_sub(since_ms),
+            };
+            match decide(retained, self.retention.reachability.conditions) {
+                // The conditions may improve earlier.
+                Decision::Keep { until_ms } => {
+                    let at_ms = since_ms.saturating_add(until_ms).min(lived_ms + DISTRO_COMPARE_MS);
+                    self.retention.expire_at(at_ms, moving);
+                }
+                Decision::Expire if matches!(client, ClientKey::Remote { .. }) => {
+                    self.take(now, id, client, Cause::Node);
+                }
+                Decision::Expire => self.take(now, id, client, Cause::Disconnect),
             }
         }
     }
@@ -265,8 +273,8 @@ impl OwnerState {
     pub(super) fn orphan(&mut self, now: Now, id: ServiceId, client: ClientKey) {
         let Some(service) = self.services.look(id) else { return };
         let Some((version, publication)) = service.publishers.versioned(client) else { return };
-        let may_move =
-            Flags::RETAINED.are_in(version) || self.retention.reachability.is_partitioned();
+        let may_move = Flags::RETAINED.are_in(version)
+            || self.retention.reachability.conditions.visibility != Visibility::Complete;
         if client.beats() || !may_move || self.retention.has_moved(service, client, publication) {
             return self.lose(now, id, client);
         }
@@ -283,8 +291,8 @@ impl OwnerState {
         self.unsaved.record(&service.key, client);
         distro.note(&service.key, client, version, 0);
         distro.note(&service.key, orphan, 0, retained);
-        self.retention
-            .expire_at(since_ms + DISTRO_COMPARE_MS, Retained { id, client: orphan, since_ms });
+        let moving = Moving { id, client: orphan, since_ms, grace_ms: DISTRO_COMPARE_MS };
+        self.retention.expire_at(since_ms + moving.grace_ms, moving);
     }
 
     /// Drops a part of what a peer has sent, in the services of some positions.
@@ -298,7 +306,11 @@ impl OwnerState {
             for (client, version, publication) in all.filter(|(of, ..)| of.is_from(peer)) {
                 let is_in_part = match part {
                     Part::Moved => self.retention.has_moved(service, client, publication),
-                    Part::Bearable | Part::PromptRedo => !Flags::SLOW_REDO.are_in(version),
+                    Part::Silent { .. } if !client.beats() || Flags::DIRECT.are_in(version) => {
+                        continue;
+                    }
+                    Part::Silent { silence_ms } => self.is_silent(client, publication, silence_ms),
+                    Part::Bearable | Part::PromptRedo => !is_slow_sdk(client, version),
                     Part::All => true,
                 };
                 kept += u32::from(!is_in_part);
@@ -307,7 +319,8 @@ impl OwnerState {
             if gone.is_empty() {
                 continue;
             }
-            let is_sudden = part != Part::Moved && loss(service, peer) > self.rules.sudden_loss;
+            let is_sudden = !matches!(part, Part::Moved | Part::Silent { .. })
+                && loss(service, peer) > self.rules.sudden_loss;
             halved += u32::from(is_sudden);
             let Some(id) = self.services.find(&service.key.clone()) else { continue };
             for client in gone.into_iter().filter(|_| !is_sudden || part != Part::Bearable) {
@@ -323,6 +336,24 @@ impl OwnerState {
         }
         Reply::Forgotten { next, halved, kept }
     }
+
+    /// Whether an HTTP client of a departed node is dead. A heartbeat on any other node would have
+    /// replaced this publication.
+    fn is_silent(&self, client: ClientKey, publication: &Publication, silence_ms: u64) -> bool {
+        let is_late = |host: &Host| {
+            let times = self.times(host.beats());
+            let timeout = if self.rules.expire_instance { times.timeout } else { times.delete };
+            let cause = retention::Cause::Heartbeats { timeout_ms: timeout.into() };
+            Retained::new(cause, silence_ms).has_expired(self.retention.reachability.conditions)
+        };
+        self.retention.is_departed(client)
+            && self.log.is_health_check_enabled()
+            && publication.hosts().iter().all(is_late)
+    }
+}
+
+fn is_slow_sdk(client: ClientKey, version: u32) -> bool {
+    !client.beats() && Flags::SLOW_REDO.are_in(version)
 }
 
 fn has_address(publication: &Publication, host: &Host) -> bool {

@@ -6,6 +6,7 @@
 //! nodes decide about each other is the code that the server runs too
 //! ([`Peers`](crate::distro::peers::Peers)).
 
+pub mod assess;
 pub mod beats;
 pub mod clients;
 pub mod core_links;

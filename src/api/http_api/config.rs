@@ -195,7 +195,8 @@ async fn answered(api: &Api, op: Op, input: &Input<'_>) -> Answered {
         Op::Get => !is_variant(input),
         other => matches!(other, Op::ClientQuery | Op::Content | Op::Poll),
     };
-    if api.facts.readiness.get() == State::Impaired && is_client_read() {
+    let readiness = &api.facts.readiness;
+    if readiness.get() == State::Impaired && readiness.has_stale_store() && is_client_read() {
         // HTTP clients do not check readiness, but they try the next server after a 503.
         return Err(Refused::busy("this node is not ready; use another node").into());
     }

@@ -9,11 +9,12 @@ use super::input::Input;
 use super::response;
 use super::route::Version;
 use super::{Api, Reply};
+use nacre_node::telemetry::health::Impairment;
 use nacre_proto::code::Code;
 use nacre_proto::json;
 use nacre_proto::naming::Instance;
 use nacre_proto::open_api::{self, Beat};
-use nacre_proto::quirks::Quirks;
+use nacre_proto::quirks::{Quirks, is_sdk};
 use nacre_shards::durable::naming::Mode;
 use nacre_shards::limits;
 use nacre_shards::message::answer::{Answer, Reason, Refused};
@@ -96,7 +97,17 @@ pub(super) async fn detail(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(response::json_of(input.version, out.into()))
 }
 
+/// SDKs do not check readiness, but they try the next server after a 503. Other callers may be
+/// inspecting this very node.
+fn check_complete(api: &Api, input: &Input<'_>) -> Result<(), Refused> {
+    match api.facts.readiness.has(Impairment::IncompleteView) && is_sdk(input.agent) {
+        true => Err(Refused::busy("this node's instance lists are incomplete; use another node")),
+        false => Ok(()),
+    }
+}
+
 pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
+    check_complete(api, input)?;
     let clusters = match input.version {
         Version::V1 => input.text("clusters"),
         Version::V2 | Version::V3 => input.text("clusterName"),
@@ -129,6 +140,7 @@ fn poller(input: &Input<'_>) -> Result<Option<Poller>, Refused> {
 
 /// v3 client: the hosts only, of the default cluster unless another is given.
 pub(super) async fn hosts(api: &Api, input: &Input<'_>) -> Outcome {
+    check_complete(api, input)?;
     let name = input.name()?;
     let clusters = cluster_or_default(&input.text("clusterName")).to_owned();
     let call =

@@ -28,9 +28,59 @@ pub fn surplus(own: u64, others: &[(String, u64)], seconds: u64) -> Option<(u64,
     Some((most.min(own - average), emptiest))
 }
 
+/// Rounds before the first optional redirect. An election takes less.
+const FIRST_PAUSE_ROUNDS: u32 = 4;
+
+/// The longest pause between optional redirects, in rounds.
+const PAUSE_ROUNDS_MAX: u32 = 64;
+
+/// Paces the optional redirects of a node without a quorum or with incomplete lists. Clients that
+/// find no other node come back, so the pause doubles whenever their number has not fallen.
+#[derive(Debug)]
+pub struct Backoff {
+    pause_rounds: u32,
+    waited_rounds: u32,
+    /// The number of clients at the last redirect.
+    clients: Option<u64>,
+}
+
+impl Default for Backoff {
+    fn default() -> Self {
+        Self { pause_rounds: FIRST_PAUSE_ROUNDS, waited_rounds: 0, clients: None }
+    }
+}
+
+impl Backoff {
+    /// Whether to redirect in this round.
+    pub fn is_due(&mut self, clients: u64) -> bool {
+        self.waited_rounds = self.waited_rounds.saturating_add(1);
+        if self.clients.is_some_and(|before| clients < before) {
+            self.pause_rounds = FIRST_PAUSE_ROUNDS / 2;
+            self.clients = None;
+        }
+        if clients == 0 || self.waited_rounds < self.pause_rounds {
+            return false;
+        }
+        self.pause_rounds = (self.pause_rounds * 2).min(PAUSE_ROUNDS_MAX);
+        (self.waited_rounds, self.clients) = (0, Some(clients));
+        true
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn optional_redirects_back_off_unless_clients_leave() {
+        let rounds = |clients: fn(u64) -> u64| {
+            let mut backoff = Backoff::default();
+            (1..=200).filter(|round| backoff.is_due(clients(*round))).collect::<Vec<_>>()
+        };
+        assert_eq!(rounds(|_| 50), [4, 12, 28, 60, 124, 188]);
+        assert_eq!(rounds(|round| 10u64.saturating_sub(round)), [4, 6, 8]);
+        assert_eq!(rounds(|round| u64::from(round == 100)), [100]);
+    }
 
     #[test]
     fn who_has_many_more_than_the_others_sends_some_to_the_emptiest() {

@@ -13,6 +13,7 @@ use crate::reactor::shard_client::ShardClient;
 use bytes::Bytes;
 use nacre_runtime::executor::{now, sleep, within};
 use nacre_runtime::process::stop::Stop;
+use nacre_shards::distro::assessment::{Assessment, Inbound};
 use nacre_shards::distro::item::Run;
 use nacre_shards::distro::link::{self, LinkRequest, SlotRange};
 use nacre_shards::distro::peers::{Act, Caller, Instances, PeerIdentity, Peers};
@@ -100,6 +101,16 @@ impl Distro {
     /// Sets the nodes to which changes are sent.
     pub fn send_to(self: &Rc<Self>, addresses: &[String]) {
         self.peers.borrow_mut().send_to(self.now_ms(), addresses);
+        self.carry_on();
+    }
+
+    /// How a member's instances arrive. `incarnation`: that of its last response.
+    pub fn inbound(&self, node: u64, incarnation: Option<u64>) -> Inbound {
+        self.peers.borrow().inbound(node, incarnation)
+    }
+
+    pub fn set_assessment(self: &Rc<Self>, assessment: &Assessment) {
+        self.peers.borrow_mut().set_assessment(assessment);
         self.carry_on();
     }
 
@@ -242,20 +253,6 @@ impl Distro {
                     );
                 }
                 Act::Dropped { node, services } => self.tell_dropped(node, services),
-                Act::Unreachable { addresses } if addresses.is_empty() => {
-                    tracing::info!(
-                        target: "nacre::cluster::distro",
-                        "resumed the expiry of retained instances"
-                    );
-                }
-                Act::Unreachable { addresses } => {
-                    let members = addresses.join(",");
-                    tracing::info!(
-                        target: "nacre::cluster::distro",
-                        members,
-                        "members are unreachable; retaining their instances"
-                    );
-                }
             }
         }
     }
@@ -335,9 +332,6 @@ impl Distro {
                 serves: hello.serves,
             })
         });
-        if met.is_none() && self.links.refuses(to) {
-            self.peers.borrow_mut().refused(feed);
-        }
         self.peers.borrow_mut().greeted(self.now_ms(), feed, met);
         self.carry_on();
     }

@@ -1,8 +1,9 @@
 //! The first message on each connection, in both directions: who is there.
 
-use bytes::{Buf, BufMut, Bytes};
+use bytes::{Buf, BufMut, Bytes, TryGetError};
 use nacre_runtime::executor::now;
 use nacre_shards::config::function_mode::FunctionMode;
+use nacre_shards::distro::assessment::{Lists, Report};
 use nacre_shards::distro::item::Run;
 use nacre_storage::raft::network::Lane;
 use nacre_storage::raft::store::redb_file::Identity;
@@ -65,6 +66,8 @@ pub struct View {
     /// The node's memory limit in bytes; 0 if it is not known yet.
     pub memory_limit: u64,
     pub function_mode: FunctionMode,
+    /// `None` from releases before 0.2.0, and until the node has joined.
+    pub report: Option<Report>,
 }
 
 /// What a node tells about itself.
@@ -258,6 +261,14 @@ impl View {
         into.put_u8(u8::from(self.awaits_clients));
         into.put_u64_le(self.memory_limit);
         into.put_u8(self.function_mode.bits());
+        if let Some(report) = &self.report {
+            into.put_u8(report.lists as u8);
+            into.put_u16_le(report.links);
+            for nodes in [&report.reaches, &report.sources] {
+                into.put_u16_le(nodes.len() as u16);
+                nodes.iter().for_each(|node| into.put_u64_le(*node));
+            }
+        }
     }
 
     fn take(bytes: &mut Bytes) -> Result<Self, HelloError> {
@@ -276,8 +287,22 @@ impl View {
             memory_limit: bytes.try_get_u64_le().map_err(truncated)?,
             // A node that sends no mode serves both modules.
             function_mode: bytes.try_get_u8().map(FunctionMode::from_bits).unwrap_or_default(),
+            report: (!bytes.is_empty())
+                .then(|| take_report(bytes))
+                .transpose()
+                .map_err(truncated)?,
         })
     }
+}
+
+fn take_report(bytes: &mut Bytes) -> Result<Report, TryGetError> {
+    let states = [Lists::Unknown, Lists::Complete, Lists::Incomplete, Lists::Isolated];
+    let lists = states.get(usize::from(bytes.try_get_u8()?)).copied().unwrap_or_default();
+    let links = bytes.try_get_u16_le()?;
+    let mut nodes = || -> Result<Vec<u64>, TryGetError> {
+        (0..bytes.try_get_u16_le()?).map(|_| bytes.try_get_u64_le()).collect()
+    };
+    Ok(Report { lists, links, reaches: nodes()?, sources: nodes()? })
 }
 
 fn put_text(into: &mut Vec<u8>, text: &str) {
@@ -327,6 +352,7 @@ pub(super) mod tests {
             awaits_clients: true,
             memory_limit: 1 << 30,
             function_mode: FunctionMode::Config,
+            report: None,
         };
         let mut encoded_view = Vec::new();
         view.put(&mut encoded_view);
@@ -376,6 +402,19 @@ pub(super) mod tests {
             ..View::default()
         };
         assert_eq!(hello.view, expected);
+    }
+
+    #[test]
+    fn the_report_follows_the_fields_of_older_releases() {
+        let report =
+            Report { lists: Lists::Incomplete, links: 1, reaches: vec![5], sources: vec![] };
+        let mut hello = member("a:1", 1, 2);
+        let older = hello.encode(Lane::Control);
+        hello.view.report = Some(report);
+        let bytes = hello.encode(Lane::Control);
+        assert_eq!(bytes, [&older[..], b"\x02\x01\0\x01\0\x05\0\0\0\0\0\0\0\0\0"].concat());
+        assert_eq!(Hello::decode(bytes.slice(..bytes.len() - 1)), Err(HelloError::Truncated));
+        assert_eq!(Hello::decode(bytes), Ok((hello, Lane::Control)));
     }
 
     #[test]

@@ -78,12 +78,6 @@ impl Links {
         links.get(&(address.to_owned(), lane))?.hello.borrow().clone()
     }
 
-    /// Whether the last attempt to connect to `address` was refused: its host is up, and no process
-    /// listens there.
-    pub fn refuses(&self, address: &str) -> bool {
-        self.connect_error(address) == Some(io::ErrorKind::ConnectionRefused)
-    }
-
     /// The error of the last attempt to connect to `address`, on any lane; `None` if it succeeded.
     pub fn connect_error(&self, address: &str) -> Option<io::ErrorKind> {
         let links = self.links.borrow();

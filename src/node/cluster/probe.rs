@@ -28,9 +28,11 @@ pub enum Outcome {
     Pending,
     /// Also if the node belongs to another cluster.
     Responded(Box<Hello>),
-    /// The host refused or closed the connection: no node is running there.
+    /// The host refused or closed the connection: no node is running there, or a firewall rejects it.
     Down,
-    /// A timeout, or a routing, DNS or TLS error: a node may be running there.
+    /// The host name does not resolve, as that of a deleted pod.
+    Unresolved,
+    /// A timeout, or a routing or TLS error: a node may be running there.
     Unreachable,
 }
 
@@ -99,6 +101,7 @@ async fn poll(
                     | ErrorKind::UnexpectedEof,
                 ),
             ) => Outcome::Down,
+            (None, Some(ErrorKind::NotFound)) => Outcome::Unresolved,
             (None, _) => Outcome::Unreachable,
         };
         let is_steady =

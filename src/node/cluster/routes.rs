@@ -57,7 +57,7 @@ fn is_vacated(home: &Observation) -> bool {
         Outcome::Pending => false,
         Outcome::Responded(hello) => !hello.view.is_loading,
         Outcome::Down => true,
-        Outcome::Unreachable => home.probed >= home.since + MOVE_TIMEOUT,
+        Outcome::Unresolved | Outcome::Unreachable => home.probed >= home.since + MOVE_TIMEOUT,
     }
 }
 

@@ -25,11 +25,13 @@ impl Stream {
     /// Connects to a node's peer port, at the first address of `host` that completes a handshake.
     ///
     /// # Errors
-    /// The host is unknown, the connection fails, or the other node has another secret.
+    /// The name does not resolve (`NotFound`), the connection fails, or the other node has another
+    /// secret.
     pub async fn connect(host: &str, secret: &Secret) -> io::Result<Self> {
+        let unresolved = |error| io::Error::new(ErrorKind::NotFound, error);
         let addresses = match host.parse() {
             Ok(address) => vec![address],
-            Err(_) => resolve(host.to_owned()).await?,
+            Err(_) => resolve(host.to_owned()).await.map_err(unresolved)?,
         };
         connect_any(addresses, |to| Self::connect_to(to, secret), || sleep(NEXT_ADDRESS)).await
     }

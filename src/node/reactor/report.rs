@@ -11,7 +11,7 @@ use nacre_shards::counts::{Counts, ServiceCounts};
 use nacre_shards::durable::version;
 use nacre_shards::health::check::Tally;
 use nacre_sql::Database;
-use nacre_storage::raft::{Counted, Role, Status};
+use nacre_storage::raft::{Counted, Status};
 use nacre_transport::http2::Reason;
 
 /// When the next update is due, and what was collected for it.
@@ -328,7 +328,7 @@ fn raft_gauges(metrics: &metrics::Core, status: &Status) {
     let behind = |of: Option<u64>, what: Option<u64>| {
         of.map_or(0, |of| of.saturating_sub(what.unwrap_or(0)))
     };
-    metrics.gauge(Gauge::RaftLeader, u64::from(status.role == Role::Leader));
+    metrics.gauge(Gauge::RaftLeader, u64::from(status.leader == Some(status.node)));
     metrics.gauge(Gauge::RaftLag, behind(status.last_log, status.applied));
     metrics.gauge(Gauge::RaftCheckpointLag, behind(status.applied, status.checkpointed));
 }

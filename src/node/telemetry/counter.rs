@@ -387,7 +387,7 @@ entries! {
     "nacre_config_exports", "Exports in progress" { ConfigExports [] }
     "nacre_config_fuzzy_watches", "Fuzzy watches of configs" { ConfigFuzzyWatches [] }
     "nacre_config_notifications_pending", "Pending config notifications" { NotificationsPending [] }
-    "nacre_raft_leader", "1 while this node is the Raft leader" { RaftLeader [] }
+    "nacre_raft_leader", "1 while this node is the Raft leader and has a quorum" { RaftLeader [] }
     "nacre_raft_log_lag_entries", "Entries of the log that are not applied yet" { RaftLag [] }
     "nacre_raft_checkpoint_lag_entries", "Applied entries that are not in a checkpoint yet" {
         RaftCheckpointLag []

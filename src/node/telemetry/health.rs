@@ -39,6 +39,8 @@ pub enum Impairment {
     Foreign = 4,
     /// The leader's log contradicts entries that it has applied.
     Forked = 8,
+    /// Its instance lists are incomplete, and those of another node are complete.
+    IncompleteView = 16,
 }
 
 impl Readiness {
@@ -61,6 +63,11 @@ impl Readiness {
 
     pub fn has(&self, impairment: Impairment) -> bool {
         self.0.impairments.load(Ordering::Acquire) & impairment as u8 != 0
+    }
+
+    /// Whether an impairment concerns the replicated state, and not only the instance lists.
+    pub fn has_stale_store(&self) -> bool {
+        self.0.impairments.load(Ordering::Acquire) & !(Impairment::IncompleteView as u8) != 0
     }
 
     pub fn get(&self) -> State {

@@ -54,24 +54,18 @@ pub struct Feed {
     differ: BTreeMap<(u16, u16), usize>,
     /// Whether a comparison has found no difference in any slot since that run was told.
     pub knew_all: bool,
-    /// The id of the node that was last in contact from this address.
-    pub node: Option<u64>,
-    /// The node has announced its shutdown or refused a connection since it was last in contact.
-    pub is_down: bool,
-    /// Until then no retained instance expires if the node is unreachable.
-    pub retained_until_ms: u64,
+    /// The run that has announced its shutdown, until a later one is heard.
+    pub shut_down: Option<Run>,
     /// The earliest time of the next relay request.
     pub relay_request_ms: u64,
     /// The node has accepted core links since it was last met.
     pub has_links: bool,
-    /// Since when the node has been connected without working links to this one.
-    pub links_down_ms: Option<u64>,
     /// The earliest time of the next heartbeat.
     pub heartbeat_ms: u64,
 }
 
 impl Feed {
-    pub fn new(number: u32, retained_until_ms: u64) -> Self {
+    pub fn new(number: u32) -> Self {
         Self {
             number,
             link: Link::Broken { until_ms: 0 },
@@ -84,12 +78,9 @@ impl Feed {
             parked: Vec::new(),
             differ: BTreeMap::new(),
             knew_all: false,
-            node: None,
-            is_down: false,
-            retained_until_ms,
+            shut_down: None,
             relay_request_ms: 0,
             has_links: false,
-            links_down_ms: None,
             heartbeat_ms: 0,
         }
     }

@@ -1,44 +1,73 @@
-//! How long the publications of departed nodes stay listed.
-//!
-//! A member is *down* if it has announced its shutdown or refuses connections: it has no clients. A
-//! member that is neither down nor in contact is *unreachable*: it may be serving its own clients,
-//! and any client that has left another node. So nothing expires while a member is unreachable,
-//! until that has lasted for the retention time and this node is in contact with a quorum.
+//! Supplies the assessment with the state of each member's links, and removes the publications of
+//! departed nodes when their [`Departure`](crate::distro::retention::Departure) says so.
 
 use super::job::JobKind;
-use super::sender::Sender;
 use super::{Act, Peers};
-use crate::distro::control::Stage;
+use crate::distro::assessment::{Assessment, Inbound, Lists};
 use crate::distro::limits::LINKS_DOWN_REPORT_MS;
 use crate::distro::link::LinkRequest;
-use crate::distro::{NodeSet, Part, Reachability, Request};
+use crate::distro::retention::{Conditions, Visibility};
+use crate::distro::{Part, Reachability, Request, Route};
 use crate::key::{Core, Peer};
-use crate::limits::{DISTRO_FORGET_MS, SENDERS_RETAINED_MAX, SYNC_MS_MAX};
+use crate::limits::SENDERS_RETAINED_MAX;
 use crate::settings::PlantedBug;
 
 impl Peers {
-    /// Whether a member is unreachable, so that retained instances do not expire.
-    pub fn is_partitioned(&self) -> bool {
-        self.reachability.is_partitioned()
-    }
-
     /// Whether many clients of a departed node have yet to return.
     pub fn awaits_clients(&self) -> bool {
-        self.reachability.awaits_clients
+        self.senders.values().any(|sender| sender.is_gone && sender.departure.awaits_clients())
     }
 
-    /// The addresses of connected members whose links have been down or failing for a while. They
-    /// count as unreachable without a time limit, because they may be serving any client.
+    /// What the cores were last told.
+    pub fn conditions(&self) -> Conditions {
+        self.reachability.conditions
+    }
+
+    /// The addresses of connected members whose links have been down or failing for a while.
     pub fn links_down(&self) -> Vec<String> {
         let is_overdue = |since_ms| self.ticked_ms >= since_ms + LINKS_DOWN_REPORT_MS;
-        let down = self.feeds.iter().filter(|(_, feed)| feed.links_down_ms.is_some_and(is_overdue));
-        down.map(|(address, _)| address.clone()).collect()
+        let down = self.senders.values().filter(|of| of.links_down_ms.is_some_and(is_overdue));
+        down.map(|sender| sender.address.clone()).collect()
     }
 
-    /// The node of a feed has refused a connection.
-    pub fn refused(&mut self, feed: u32) {
-        if let Some(feed) = self.feed(feed) {
-            feed.is_down = true;
+    /// How a member's instances arrive. `incarnation`: that of its last response, if it responds.
+    pub fn inbound(&self, node: u64, incarnation: Option<u64>) -> Inbound {
+        let Some(sender) = self.senders.values().find(|of| of.run.node == node && !of.is_gone)
+        else {
+            let mut stopped = self.feeds.values().filter_map(|feed| feed.shut_down);
+            let is_stopped = stopped
+                .any(|run| run.node == node && incarnation.is_none_or(|of| of == run.incarnation));
+            return if is_stopped { Inbound::ShutDown } else { Inbound::Disconnected };
+        };
+        let is_overdue = |since_ms| self.ticked_ms >= since_ms + LINKS_DOWN_REPORT_MS;
+        match sender.is_in_contact(self.ticked_ms) {
+            _ if self.has_bug(PlantedBug::BrokenLinkIsIgnored) => Inbound::Synced,
+            _ if sender.lacks_links() => Inbound::Failing,
+            true => Inbound::Synced,
+            false if sender.links_down_ms.is_some_and(is_overdue) => Inbound::Failing,
+            false => Inbound::Syncing,
+        }
+    }
+
+    /// Notifies the cores if the assessment changes what they may expire or delete.
+    pub fn set_assessment(&mut self, assessment: &Assessment) {
+        let visibility = match self.has_bug(PlantedBug::UnreachableIsDown) {
+            true => Visibility::Complete,
+            false => assessment.visibility,
+        };
+        let awaits_clients = self.awaits_clients();
+        let reachability = Reachability {
+            has_started: !self.is_starting,
+            conditions: Conditions { visibility, retention_ms: self.retention_ms },
+            unreachable: assessment.unreachable.iter().map(|node| Route::via(*node)).collect(),
+            rejects_heartbeats: assessment.report.lists == Lists::Isolated,
+            awaits_clients,
+            blocks_cleanup: !assessment.may_clean_up || awaits_clients,
+        };
+        self.excluded.clone_from(&assessment.excluded);
+        if self.reachability != reachability {
+            self.tell(|| Request::Reachability(reachability.clone()));
+            self.reachability = reachability;
         }
     }
 
@@ -47,100 +76,59 @@ impl Peers {
         let Some(sender) = self.senders.get_mut(&peer) else { return };
         sender.is_stopping = true;
         if let Some(feed) = self.feeds.get_mut(&sender.address) {
-            feed.is_down = true;
+            feed.shut_down = Some(sender.run);
         }
         self.depart(|sender| sender.is_stopping);
     }
 
-    /// Determines the unreachable members, and notifies the cores of a change.
-    pub(super) fn update_reachability(&mut self, now_ms: u64) {
+    /// Notices nodes that have become silent, and links that are down.
+    pub(super) fn update_senders(&mut self, now_ms: u64) {
         // The kernel of a frozen process keeps its connections open.
         self.depart(|sender| !sender.answers(now_ms));
-        let needs_links = !self.has_bug(PlantedBug::BrokenLinkIsIgnored);
-        let mut missing = Vec::new();
-        let (members, mut in_contact) = (self.feeds.len() + 1, 1);
-        for (address, feed) in &mut self.feeds {
-            let is_it = |of: &&Sender| of.address == *address && !of.is_gone;
-            let connected = self.senders.values().find(is_it);
-            if let Some(sender) = connected {
-                feed.retained_until_ms = now_ms + self.retention_ms;
-                // A restarted member may serve clients although its links do not connect.
-                let is_late = |since_ms| now_ms >= since_ms + SYNC_MS_MAX;
-                feed.is_down &= !sender.links_since_ms.is_some_and(is_late);
+        for sender in self.senders.values_mut() {
+            let is_down = !sender.is_gone
+                && sender.links_since_ms.is_some()
+                && (sender.lacks_links() || !sender.is_in_contact(now_ms));
+            sender.links_down_ms = is_down.then(|| sender.links_down_ms.unwrap_or(now_ms));
+            if let Some(feed) = self.feeds.get_mut(&sender.address).filter(|_| !sender.is_gone) {
+                feed.shut_down = None;
             }
-            let is_complete =
-                |of: &&Sender| of.is_in_contact(now_ms) && !(needs_links && of.lacks_links());
-            let lacks_links =
-                connected.is_some_and(|of| of.links_since_ms.is_some() && !is_complete(&of));
-            feed.links_down_ms = lacks_links.then(|| feed.links_down_ms.unwrap_or(now_ms));
-            if let Some(sender) = connected.filter(is_complete) {
-                (feed.node, feed.is_down) = (Some(sender.run.node), false);
-                in_contact += 1;
-            } else if !feed.is_down {
-                missing.push((address, feed));
-            }
-        }
-        let has_quorum = in_contact * 2 > members;
-        let (mut unreachable, mut addresses) = (NodeSet::EMPTY, Vec::new());
-        for (address, feed) in missing {
-            if !has_quorum {
-                // When a partition heals, the links return one after the other.
-                feed.retained_until_ms = feed.retained_until_ms.max(now_ms + DISTRO_FORGET_MS);
-                unreachable = NodeSet::ALL;
-            }
-            if now_ms < feed.retained_until_ms {
-                unreachable.extend(feed.node.map_or(NodeSet::ANY_PEER, NodeSet::from_node));
-                addresses.push(address.clone());
-            }
-        }
-        if self.has_bug(PlantedBug::UnreachableIsDown) {
-            unreachable = NodeSet::EMPTY;
-        }
-        let awaits_clients = self.senders.values().any(|of| of.is_gone && of.returns.are_many());
-        let reachability =
-            Reachability { has_started: !self.is_starting, unreachable, awaits_clients };
-        let before = std::mem::replace(&mut self.reachability, reachability);
-        if before != reachability {
-            self.tell(|| Request::Reachability(reachability));
-        }
-        if before.is_partitioned() != reachability.is_partitioned() && !self.is_starting {
-            self.acts.push_back(Act::Unreachable { addresses });
         }
     }
 
-    /// Drops what nodes have sent that are gone, once their clients had time to connect elsewhere.
-    pub(super) fn forget_lost(&mut self, now_ms: u64) {
-        let is_retained = self.is_starting || self.is_partitioned();
-        if is_retained && self.senders.len() <= SENDERS_RETAINED_MAX {
-            return;
-        }
-        let lost = self.senders.iter_mut().filter(|(_, sender)| sender.is_lost(now_ms));
-        let mut forgotten = Vec::new();
-        for (peer, sender) in lost {
-            let part = match sender.stage {
-                Stage::All | Stage::Spared if sender.returns.may_continue() => Part::Moved,
-                Stage::All => Part::Bearable,
-                Stage::Spared => Part::PromptRedo,
-                Stage::SlowRedo => Part::All,
-            };
-            (sender.is_counted, sender.is_dropped) = (part == Part::Moved, part != Part::Moved);
-            forgotten.push((*peer, part));
+    /// Starts the sweeps that are due.
+    pub(super) fn sweep_departed(&mut self, now_ms: u64) {
+        let conditions = match () {
+            () if self.senders.len() > SENDERS_RETAINED_MAX => Conditions::default(),
+            // The cores have not been told of this node's start yet.
+            () if !self.reachability.has_started => return,
+            () => self.reachability.conditions,
+        };
+        let mut due = Vec::new();
+        for (peer, sender) in &mut self.senders {
+            if sender.is_gone
+                && sender.sweeps == 0
+                && let Some(part) = sender.departure.due(sender.elapsed_ms(now_ms), conditions)
+            {
+                sender.is_dropped = !matches!(part, Part::Moved | Part::Silent { .. });
+                due.push((*peer, part));
+            }
         }
         self.revoke_links(|sender| sender.is_dropped);
-        for (peer, part) in forgotten {
+        for (peer, part) in due {
             self.forget(peer, part);
         }
     }
 
     pub(super) fn forget(&mut self, peer: Peer, part: Part) {
-        let has_links = self.senders.get(&peer).is_some_and(|of| of.links_since_ms.is_some());
-        let step = |core| (Core(core), Request::Forget { peer, from: 0, part });
+        let Some(sender) = self.senders.get_mut(&peer) else { return };
+        sender.sweeps += 1;
+        // No link may add to what is being dropped.
+        let revokes = sender.is_dropped && sender.links_since_ms.is_some();
         let mut steps = Vec::new();
-        for core in 0..self.map.cores {
-            // No link may add to what is being dropped.
-            let revoke = (Core(core), Request::Link(LinkRequest::Revoke { peer }));
-            steps.extend((has_links && part != Part::Moved).then_some(revoke));
-            steps.push(step(core));
+        for core in (0..self.map.cores).map(Core) {
+            steps.extend(revokes.then_some((core, Request::Link(LinkRequest::Revoke { peer }))));
+            steps.push((core, Request::Forget { peer, from: 0, part }));
         }
         self.begin(JobKind::Forget { peer, part, halved: 0, kept: 0 }, steps);
     }
@@ -154,31 +142,28 @@ impl Peers {
         kept: u32,
     ) {
         let Some(sender) = self.senders.get_mut(&peer) else { return };
+        sender.sweeps = sender.sweeps.saturating_sub(1);
         let node = sender.run.node;
+        if sender.departure.swept(sender.elapsed_ms(now_ms), part, services, kept) {
+            self.acts.push_back(Act::Returning { node, outstanding: kept });
+        }
         match part {
-            Part::Moved => {
-                if sender.counted(now_ms, kept) {
-                    self.acts.push_back(Act::Returning { node, outstanding: kept });
-                }
-            }
+            Part::Moved | Part::Silent { .. } => {}
             Part::Bearable if services > 0 => {
-                sender.spare(now_ms);
+                sender.is_dropped = false;
                 self.acts.push_back(Act::Spared { node, services });
             }
+            // Nothing is left but its number.
+            Part::Bearable | Part::PromptRedo if kept == 0 && services == 0 => {
+                self.forget(peer, Part::All);
+            }
             Part::Bearable | Part::PromptRedo => {
+                sender.is_dropped = false;
                 self.acts.push_back(Act::Dropped { node, services });
-                if kept > 0 {
-                    sender.await_slow_redo();
-                } else {
-                    // Nothing is left but its number.
-                    self.forget(peer, Part::All);
-                }
             }
             Part::All => {
                 self.senders.remove(&peer);
-                if services > 0 {
-                    self.acts.push_back(Act::Dropped { node, services });
-                }
+                self.acts.push_back(Act::Dropped { node, services });
             }
         }
     }

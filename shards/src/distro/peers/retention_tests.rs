@@ -2,8 +2,9 @@
 
 use super::*;
 use crate::distro::Digests;
+use crate::distro::assessment::{Assessment, Inbound, Inputs, Response, Voter};
 use crate::distro::control::HeldEnd;
-use crate::limits::{DISTRO_FORGET_MS, MISSING_MS, UNREACHABLE_RETENTION_MS};
+use crate::limits::{DISTRO_FORGET_MS, MISSING_MS, TAKE_OVER_MS, UNREACHABLE_RETENTION_MS};
 
 const TICK_MS: u64 = 100;
 
@@ -11,15 +12,11 @@ const TICK_MS: u64 = 100;
 struct Node {
     peers: Peers,
     now_ms: u64,
-    /// The peers that send digests, and those whose hosts refuse connections.
+    /// The peers that respond and send digests.
     heard: Vec<Run>,
-    refusing: Vec<u64>,
+    assessment: Assessment,
     /// When the publications of each node were first dropped.
     dropped_ms: BTreeMap<u64, u64>,
-    /// The publications of a departed node that are not superseded.
-    outstanding: u32,
-    /// A service would lose too much at once.
-    spares: bool,
 }
 
 fn run(node: u64) -> Run {
@@ -32,8 +29,8 @@ impl Node {
         peers.start(1);
         peers.send_to(0, &["2".to_owned(), "3".to_owned()]);
         let heard = heard.iter().copied().map(run).collect();
-        let (refusing, dropped_ms) = Default::default();
-        Self { peers, now_ms: 0, heard, refusing, dropped_ms, outstanding: 0, spares: false }
+        let (assessment, dropped_ms) = Default::default();
+        Self { peers, now_ms: 0, heard, assessment, dropped_ms }
     }
 
     /// One that serves, and has last heard both peers at `TICK_MS`.
@@ -58,18 +55,41 @@ impl Node {
             for run in self.heard.clone().into_iter().filter(|_| step % 30 == 0) {
                 self.deliver(run, &Vec::new(), &digests);
             }
+            self.assess();
             self.peers.tick(self.now_ms);
             self.execute();
         }
+    }
+
+    fn assess(&mut self) {
+        let voter = |address: &String| {
+            let node = address.parse().expect("a node");
+            let run = self.heard.iter().find(|run| run.node == node);
+            let response = run.map(|_| Response { serves: true, report: None });
+            Voter {
+                node,
+                inbound: self.peers.inbound(node, run.map(|of| of.incarnation)),
+                response,
+            }
+        };
+        let inputs = Inputs {
+            node: 1,
+            serves: !self.peers.is_starting,
+            is_healthy: true,
+            leader: None,
+            voters: &self.peers.feeds.keys().map(voter).collect::<Vec<_>>(),
+            retention_ms: UNREACHABLE_RETENTION_MS,
+        };
+        self.assessment = self.assessment.next(self.now_ms, &inputs);
+        self.peers.set_assessment(&self.assessment);
     }
 
     fn execute(&mut self) {
         while let Some(act) = self.peers.next_act() {
             match act {
                 Act::Ask { request: Request::Changes, .. } => {}
-                Act::Ask { job, core, request: Request::Forget { part, .. } } => {
-                    let kept = if part == Part::Moved { self.outstanding } else { 0 };
-                    let reply = Reply::Forgotten { next: None, halved: self.spares.into(), kept };
+                Act::Ask { job, core, request: Request::Forget { .. } } => {
+                    let reply = Reply::Forgotten { next: None, halved: 0, kept: 0 };
                     self.peers.replied(self.now_ms, job, core, reply)
                 }
                 Act::Ask { job, core, .. } => {
@@ -77,9 +97,6 @@ impl Node {
                 }
                 Act::Greet { feed, to } => {
                     let node: u64 = to.parse().expect("a node");
-                    if self.refusing.contains(&node) {
-                        self.peers.refused(feed);
-                    }
                     let run = self.heard.iter().find(|run| run.node == node);
                     let met =
                         run.map(|run| PeerIdentity { run: *run, is_settled: true, serves: true });
@@ -110,13 +127,12 @@ fn an_unreachable_member_is_retained_for_the_retention_time() {
     let mut node = Node::serving();
     node.lose(3);
     let expiry_ms = node.expiry_ms().expect("it expires");
-    assert!((0..10_000).contains(&(expiry_ms - UNREACHABLE_RETENTION_MS)), "{expiry_ms}");
+    assert_eq!(expiry_ms, UNREACHABLE_RETENTION_MS);
 }
 
 #[test]
-fn a_member_that_is_down_expires_early() {
-    let reasons: [fn(&mut Node); 4] = [
-        |node| node.refusing.push(3),
+fn a_member_that_has_stopped_restarted_or_been_removed_expires_early() {
+    let reasons: [fn(&mut Node); 3] = [
         |node| node.deliver(run(3), &vec![Control::Shutdown.to_item(0)], &[]),
         |node| node.peers.send_to(node.now_ms, &["2".to_owned()]),
         |node| node.heard.push(Run { node: 3, incarnation: 2 }),
@@ -127,38 +143,6 @@ fn a_member_that_is_down_expires_early() {
         reason(&mut node);
         assert_eq!(node.expiry_ms(), Some(DISTRO_FORGET_MS), "reason {number}");
     }
-}
-
-#[test]
-fn a_member_that_is_down_is_retained_while_its_clients_return() {
-    let mut node = Node::serving();
-    node.outstanding = 6_001;
-    node.lose(3);
-    node.refusing.push(3);
-    while node.outstanding > 1 {
-        node.run_for(3_000);
-        node.outstanding -= 200;
-    }
-    let returned_ms = node.now_ms;
-    assert!(node.peers.awaits_clients());
-    let sender = node.peers.senders.values().find(|of| of.is_gone).expect("it is retained");
-    let relayed = Sender::gone(sender.run, returned_ms, sender.expiry(returned_ms));
-    assert!(relayed.returns.may_continue(), "a starting node waits too");
-    let expiry_ms = node.expiry_ms().expect("the dead client's instance expires");
-    assert!((returned_ms..=returned_ms + 2 * DISTRO_FORGET_MS).contains(&expiry_ms), "{expiry_ms}");
-}
-
-#[test]
-fn clients_that_begin_to_return_in_the_sudden_loss_period_extend_it() {
-    let mut node = Node::serving();
-    node.outstanding = 500;
-    node.lose(3);
-    node.refusing.push(3);
-    node.spares = true;
-    node.run_for(DISTRO_FORGET_MS + 3_000);
-    node.outstanding -= 1;
-    let expiry_ms = node.expiry_ms().expect("it expires");
-    assert_eq!(expiry_ms / DISTRO_FORGET_MS, 3, "{expiry_ms}");
 }
 
 #[test]
@@ -174,14 +158,11 @@ fn nothing_expires_without_a_quorum_nor_immediately_after_it_returns() {
 }
 
 #[test]
-fn a_start_without_a_quorum_waits_for_unreachable_members_only() {
+fn a_start_without_a_quorum_waits_only_briefly() {
     let mut node = Node::starting(&[]);
-    node.run_for(60_000);
-    assert_eq!(node.peers.taken_over(60_000), None);
-    assert_eq!(node.peers.taken_over(UNREACHABLE_RETENTION_MS), Some(Instances::Unknown));
-    node.refusing = vec![2, 3];
-    node.run_for(1_000);
-    assert_eq!(node.peers.taken_over(61_000), Some(Instances::Unknown));
+    node.run_for(TAKE_OVER_MS);
+    assert_eq!(node.peers.taken_over(TAKE_OVER_MS - 1), None);
+    assert_eq!(node.peers.taken_over(TAKE_OVER_MS), Some(Instances::Unknown));
 }
 
 #[test]
@@ -210,15 +191,15 @@ impl Node {
 }
 
 #[test]
-fn nothing_expires_while_one_core_link_of_a_member_is_down() {
+fn nothing_expires_while_a_core_link_of_the_only_other_voter_is_down() {
     let mut node = Node::serving();
     node.link(&[0, 1]);
     node.peers.link_reported(node.now_ms, link::LinkReport::Ended { connection: 11 });
     node.lose(3);
-    node.refusing.push(3);
     node.run_for(2 * UNREACHABLE_RETENTION_MS);
     assert_eq!(node.dropped_ms, BTreeMap::new());
     assert_eq!(node.peers.links_down(), ["2"]);
+    assert_eq!(node.peers.inbound(2, None), Inbound::Failing);
     node.link(&[1]);
     assert!(node.expiry_ms().is_some());
 }

@@ -1,26 +1,24 @@
 //! What is known about a run of another node that has sent something.
 
 use crate::distro::Digests;
-use crate::distro::control::{Expiry, HeldEnd, Stage};
+use crate::distro::control::{Expiry, HeldEnd};
 use crate::distro::item::Run;
 use crate::distro::link::SlotRange;
-use crate::distro::returns::Returns;
+use crate::distro::retention::Departure;
 use crate::key::SLOTS;
-use crate::limits::{DISTRO_FORGET_MS, MEMBER_SILENCE_MS, SLOW_REDO_MS, SYNC_MS_MAX};
+use crate::limits::{MEMBER_SILENCE_MS, SYNC_MS_MAX};
 
 #[derive(Debug)]
 pub struct Sender {
     pub run: Run,
     /// Where it listens. Empty if only others have told of it.
     pub address: String,
-    /// Which of its publications are listed, and until when unless it is heard before.
-    pub stage: Stage,
-    until_ms: u64,
-    slow_until_ms: u64,
-    /// The progress of its clients since it has departed.
-    pub returns: Returns,
-    /// Its retention has ended, and the cores count the publications that are left.
-    pub is_counted: bool,
+    /// The expiry of its publications, while it is gone.
+    pub departure: Departure,
+    /// Sweeps of its publications that are in progress.
+    pub sweeps: u32,
+    /// For how long it had been gone when a peer relayed its publications.
+    relayed_ms: u64,
     /// When it was last heard, and since when without an interruption.
     heard_ms: u64,
     pub since_ms: u64,
@@ -42,6 +40,8 @@ pub struct Sender {
     pub is_dropped: bool,
     /// When it announced core links.
     pub links_since_ms: Option<u64>,
+    /// Since when it has been connected without working links.
+    pub links_down_ms: Option<u64>,
     /// Its admitted links, with their connections. They do not overlap.
     links: Vec<(u64, SlotRange)>,
 }
@@ -52,11 +52,9 @@ impl Sender {
         Self {
             run,
             address,
-            stage: Stage::All,
-            until_ms: now_ms + DISTRO_FORGET_MS,
-            slow_until_ms: now_ms + SLOW_REDO_MS,
-            returns: Returns::default(),
-            is_counted: false,
+            departure: Departure::NODE,
+            sweeps: 0,
+            relayed_ms: 0,
             heard_ms: now_ms,
             since_ms: now_ms,
             connection: 0,
@@ -68,19 +66,16 @@ impl Sender {
             is_stopping: false,
             is_dropped: false,
             links_since_ms: None,
+            links_down_ms: None,
             links: Vec::new(),
         }
     }
 
     /// One that is gone, as others say.
     pub fn gone(run: Run, now_ms: u64, expiry: Expiry) -> Self {
-        let is_extended =
-            expiry.stage != Stage::SlowRedo && u64::from(expiry.left_ms) > DISTRO_FORGET_MS;
         Self {
-            stage: expiry.stage,
-            returns: if is_extended { Returns::UNCOUNTED } else { Returns::default() },
-            until_ms: now_ms + u64::from(expiry.left_ms),
-            slow_until_ms: now_ms + u64::from(expiry.slow_left_ms),
+            departure: Departure::relayed(expiry),
+            relayed_ms: expiry.elapsed_ms.into(),
             is_gone: true,
             ..Self::new(run, String::new(), now_ms)
         }
@@ -93,9 +88,7 @@ impl Sender {
             self.equal.fill(false);
             (self.was_equal, self.since_ms) = (false, now_ms);
         }
-        (self.connection, self.heard_ms, self.stage) = (connection, now_ms, Stage::All);
-        self.until_ms = now_ms + DISTRO_FORGET_MS;
-        self.slow_until_ms = now_ms + SLOW_REDO_MS;
+        (self.connection, self.heard_ms, self.relayed_ms) = (connection, now_ms, 0);
     }
 
     /// Whether this was its latest connection.
@@ -144,8 +137,6 @@ impl Sender {
 
     /// This process did not run for that time.
     pub fn stalled(&mut self, gap_ms: u64) {
-        self.until_ms += gap_ms;
-        self.slow_until_ms += gap_ms;
         self.heard_ms += gap_ms;
         self.since_ms += gap_ms;
     }
@@ -160,44 +151,14 @@ impl Sender {
         !self.is_gone && (self.was_equal || now_ms >= self.since_ms + SYNC_MS_MAX)
     }
 
-    /// More than one interval tells the receiver that this node waits for returning clients.
+    /// The time since its last message.
+    pub fn elapsed_ms(&self, now_ms: u64) -> u64 {
+        now_ms.saturating_sub(self.heard_ms) + self.relayed_ms
+    }
+
     pub fn expiry(&self, now_ms: u64) -> Expiry {
-        let extra_ms = if self.returns.may_continue() { DISTRO_FORGET_MS + 1 } else { 0 };
-        let left_ms = |until_ms: u64| (until_ms.saturating_sub(now_ms) + extra_ms) as u32;
-        let (left_ms, slow_left_ms) = (left_ms(self.until_ms), left_ms(self.slow_until_ms));
-        Expiry { stage: self.stage, left_ms, slow_left_ms }
-    }
-
-    pub fn is_lost(&self, now_ms: u64) -> bool {
-        !self.is_dropped && !self.is_counted && now_ms >= self.until_ms
-    }
-
-    /// Notes how many of its publications are not superseded. Returns whether that has extended
-    /// their retention.
-    pub fn counted(&mut self, now_ms: u64, outstanding: u32) -> bool {
-        if !std::mem::take(&mut self.is_counted) || now_ms < self.until_ms {
-            self.returns = Returns::of(outstanding);
-            return false;
-        }
-        let continues = self.returns.continues(outstanding, now_ms.saturating_sub(self.heard_ms));
-        if continues {
-            self.until_ms = now_ms + DISTRO_FORGET_MS;
-            self.slow_until_ms += DISTRO_FORGET_MS;
-        }
-        continues
-    }
-
-    /// Its clients get that time once more to connect elsewhere.
-    pub fn spare(&mut self, now_ms: u64) {
-        self.until_ms = now_ms + DISTRO_FORGET_MS;
-        (self.stage, self.is_dropped) = (Stage::Spared, false);
-        self.returns.resume();
-    }
-
-    /// Only the publications of clients that register again late are left.
-    pub fn await_slow_redo(&mut self) {
-        self.until_ms = self.slow_until_ms;
-        (self.stage, self.is_dropped) = (Stage::SlowRedo, false);
+        let departure = if self.is_gone { self.departure } else { Departure::NODE };
+        departure.expiry(self.elapsed_ms(now_ms))
     }
 
     /// Notes which of the slots differ.

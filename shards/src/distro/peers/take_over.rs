@@ -12,7 +12,7 @@ use crate::distro::control::{Control, Expiry, HeldEnd, Stage};
 use crate::distro::item::{Items, Run};
 use crate::distro::queue::Waiting;
 use crate::key::{Core, Peer};
-use crate::limits::{MISSING_MS, TAKE_OVER_MS};
+use crate::limits::{DISTRO_FORGET_MS, MISSING_MS, TAKE_OVER_MS};
 use std::collections::{BTreeMap, VecDeque};
 
 /// The publications of departed or unreachable nodes, on their way to a starting node.
@@ -30,32 +30,24 @@ impl Peers {
     /// Whether a node that starts may serve now, and what it knows. `waited_ms`: since it has begun
     /// to send.
     pub fn taken_over(&self, waited_ms: u64) -> Option<Instances> {
-        let (mut synced, mut is_partitioned, mut is_known) = (Vec::new(), false, true);
+        let (mut synced, mut is_known) = (Vec::new(), true);
         let longest_ms = self.retention_ms.max(TAKE_OVER_MS);
         for (address, feed) in &self.feeds {
-            match self.connected_sender(address, feed) {
-                Some(sender) => {
-                    // Every reconnect restarts that time, so a link that keeps failing needs a cap.
-                    let is_syncing = self.ticked_ms < sender.since_ms + TAKE_OVER_MS
-                        && waited_ms < longest_ms + TAKE_OVER_MS;
-                    if !sender.is_known() && is_syncing {
-                        return None;
-                    }
-                    // Nobody relays the slots of a link that is down or slow.
-                    let has_clients =
-                        sender.links_since_ms.is_some() && feed.met.is_some_and(|met| met.serves);
-                    let is_awaited = sender.lacks_links() || has_clients;
-                    if is_awaited && !sender.is_known() && waited_ms < longest_ms {
-                        return None;
-                    }
-                    let is_complete = sender.held_end.is_some_and(|end| end.is_complete)
-                        || feed.met.is_some_and(|met| met.is_settled);
-                    is_known &= is_complete && sender.has_told && sender.is_known();
-                    synced.push((sender, feed));
-                }
-                // A node that is starting too has no clients.
-                None => is_partitioned |= !feed.is_down && feed.met.is_none_or(|met| met.serves),
+            let Some(sender) = self.connected_sender(address, feed) else { continue };
+            // Every reconnect restarts that time, so a link that keeps failing needs a cap.
+            let is_syncing = self.ticked_ms < sender.since_ms + TAKE_OVER_MS
+                && waited_ms < longest_ms + TAKE_OVER_MS;
+            // Nobody relays the slots of a link that is down or slow.
+            let has_clients =
+                sender.links_since_ms.is_some() && feed.met.is_some_and(|met| met.serves);
+            let is_awaited = (sender.lacks_links() || has_clients) && waited_ms < longest_ms;
+            if !sender.is_known() && (is_syncing || is_awaited) {
+                return None;
             }
+            let is_complete = sender.held_end.is_some_and(|end| end.is_complete)
+                || feed.met.is_some_and(|met| met.is_settled);
+            is_known &= is_complete && sender.has_told && sender.is_known();
+            synced.push((sender, feed));
         }
         let has_quorum = (synced.len() + 1) * 2 > self.feeds.len() + 1;
         let has_relayed = |sender: &Sender| sender.held_end.is_some_and(|end| end.is_relay);
@@ -67,8 +59,7 @@ impl Peers {
         let can_relay = |(sender, feed): &(&Sender, &Feed)| {
             sender.held_end.is_some() && !has_relayed(sender) && !feed.is_broken()
         };
-        let must_wait = is_partitioned && (!has_quorum || synced.iter().any(can_relay));
-        let timeout_ms = if must_wait { longest_ms } else { TAKE_OVER_MS };
+        let timeout_ms = if synced.iter().any(can_relay) { longest_ms } else { TAKE_OVER_MS };
         (waited_ms >= timeout_ms).then_some(Instances::Unknown)
     }
 
@@ -188,7 +179,9 @@ impl Peers {
                 }
                 Some(Control::Held { run, left_ms, item }) => {
                     // An older node sends no expiry before.
-                    let expiry = Expiry { stage: Stage::All, left_ms, slow_left_ms: left_ms };
+                    let elapsed_ms = (DISTRO_FORGET_MS as u32).saturating_sub(left_ms);
+                    let expiry =
+                        Expiry { stage: Stage::All, left_ms, slow_left_ms: left_ms, elapsed_ms };
                     let Some(peer) = self.peer_gone(now_ms, run, expiry) else { continue };
                     let core = self.map.core_of_slot(u32::from(slot));
                     held.entry((peer, core)).or_default().push((slot, item));

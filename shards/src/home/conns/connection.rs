@@ -33,6 +33,8 @@ pub enum Waiting {
     Detection,
     /// To the request to reconnect to another server; after that, the end of the connection.
     Reset,
+    /// The same, but the client may stay.
+    OptionalReset,
 }
 
 /// One connection. Kept small, because a node may have a million of them.
@@ -98,6 +100,11 @@ pub struct Links {
 }
 
 impl Connection {
+    /// Whether it was asked to reconnect to another server.
+    pub fn is_redirected(&self) -> bool {
+        matches!(self.waiting, Waiting::Reset | Waiting::OptionalReset)
+    }
+
     /// A transport that was just accepted.
     pub fn new(key: ConnKey, peer: SocketAddr, id_ms: u64, now_ms: u64) -> Self {
         let peer_ip = match peer.ip() {

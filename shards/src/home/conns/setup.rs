@@ -103,7 +103,7 @@ impl HomeState {
             self.phase == Phase::Serving && turn.lived_ms >= self.stall_window_until_ms;
         let release_locks = self.table.get(conn).is_some_and(|connection| {
             connection.stage == Stage::Registered
-                && connection.waiting != Waiting::Reset
+                && !connection.is_redirected()
                 && self.profiles.get(connection.profile).module == Module::Lock
         });
         self.end_lock_session(conn, is_undisturbed && release_locks, turn);
@@ -140,7 +140,7 @@ impl HomeState {
         let user = std::mem::replace(&mut connection.user, END);
         let links = connection.links.take();
         let is_stall_victim = self.settings.has_peers && turn.lived_ms < self.stall_window_until_ms;
-        let is_redirected = (connection.waiting == Waiting::Reset || is_stall_victim)
+        let is_redirected = (connection.is_redirected() || is_stall_victim)
             && !self.settings.has_bug(PlantedBug::RedirectWithdraws);
         if profile != END {
             self.counters.modules[place(self.profiles.get(profile).module)] -= 1;

@@ -1,6 +1,7 @@
+use crate::home::conns::connection::Waiting;
 use crate::home::fixture::{Fixture, pushes, requests, service, text};
 use crate::key::ConnKey;
-use crate::limits::LATE_PER_TURN_MAX;
+use crate::limits::{LATE_PER_TURN_MAX, OPTIONAL_REDIRECT_MS};
 use crate::message::effect::{CloseReason, Effect};
 use crate::message::lock::LockCall;
 use crate::message::reset::{Place, Reset, Which};
@@ -197,6 +198,19 @@ fn lock_clients_are_not_rebalanced_but_leave_an_impaired_node() {
     let effects = redirect(&mut bench, Some(Place { ip: "192.0.2.1".into(), port: "1".into() }));
     assert!(matches!(effects[..], [Effect::Push { conn, .. }] if conn == other), "{effects:?}");
     assert_eq!(redirect(&mut bench, None).len(), 1);
+}
+
+#[test]
+fn a_client_may_ignore_an_optional_redirect() {
+    let mut bench = Fixture::new(Settings { has_peers: true, ..Settings::default() });
+    let conn = bench.client(1);
+    let mut reset = |which| bench.turn(|home, turn| home.reset(&Reset { which, to: None }, turn));
+    assert_eq!(pushes(&reset(Which::Subscribers)).len(), 0, "it has no subscription");
+    assert_eq!(pushes(&reset(Which::Optional)).len(), 1);
+    assert_eq!(pushes(&reset(Which::Optional)).len(), 0, "the first is pending");
+    let effects = bench.pass(u64::from(OPTIONAL_REDIRECT_MS) + 1_000);
+    assert!(effects.is_empty(), "{effects:?}");
+    assert_eq!(bench.home.table.get(conn).map(|it| it.waiting), Some(Waiting::Nothing));
 }
 
 #[test]

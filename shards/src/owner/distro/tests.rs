@@ -1,5 +1,6 @@
 use super::*;
-use crate::distro::{Members, Part};
+use crate::distro::limits::REJECTED_HEARTBEATS_MAX;
+use crate::distro::{Members, Part, Reachability};
 use crate::key::{Map, Owner};
 use crate::limits::UNSAVED_CHANGES_MIN;
 use crate::message::CoreRequest;
@@ -259,6 +260,48 @@ fn a_heartbeat_is_known_to_whoever_judges_the_client_next() {
     assert_eq!(ports(&there, 1), [80], "it is this node's now");
     let own = there.services.get(there.services.find(&key).unwrap()).unwrap();
     assert!(own.hosts().all(|host| host.healthy()), "as it was registered last");
+}
+
+fn register_over_http(owner: &mut OwnerState, port: i64, via: Route) {
+    let instance = Instance { ip: Some("10.0.0.1".into()), port, ..Instance::default() };
+    let host = Host::new(&instance, &service(1), &mut Ids::new(Core(0)), now(0));
+    let register = CheckedCall::Register { service: service(1), host, beats: Beats::DEFAULT };
+    assert_eq!(owner.open_via(now(0), register, via), Answer::Done);
+}
+
+#[test]
+fn silent_http_clients_of_a_departed_node_expire_unless_they_used_only_that_node() {
+    let (mut here, mut there) = (node(), node());
+    register_over_http(&mut here, 80, Route::DIRECT);
+    register_over_http(&mut here, 81, Route::via(7));
+    register_over_http(&mut here, 82, Route::ROAMING);
+    publish(&mut here, 1, 1, 83);
+    take(&mut there, changes(&mut here));
+    reply(&mut there, Request::Departed { peer: PEER, is_gone: true });
+    for (silence_ms, expected) in [(14_999, vec![80, 81, 82, 83]), (15_000, vec![80, 83])] {
+        let part = Part::Silent { silence_ms };
+        reply(&mut there, Request::Forget { peer: PEER, from: 0, part });
+        assert_eq!(HashSet::<i32>::from_iter(ports(&there, 1)), HashSet::from_iter(expected));
+    }
+}
+
+#[test]
+fn an_isolated_node_rejects_heartbeats_until_the_client_has_no_other_node() {
+    let (mut here, mut there) = (node(), node());
+    register_over_http(&mut here, 80, Route::via(7));
+    register_over_http(&mut here, 81, Route::ROAMING);
+    take(&mut there, changes(&mut here));
+    let isolated = Reachability { rejects_heartbeats: true, ..Reachability::default() };
+    reply(&mut there, Request::Reachability(isolated));
+    let mut is_rejected = |port: i32, tick_ms: u64| {
+        let address = Place { ip: "10.0.0.1".into(), port, cluster: "".into() };
+        let beat = CheckedCall::Beat { service: service(1), address, register: None };
+        matches!(there.open(now(tick_ms), beat), Answer::Refused(_))
+    };
+    assert!(!is_rejected(80, 0));
+    let rejected = (0..20).filter(|beat| is_rejected(81, beat * 5_000)).count();
+    assert_eq!(rejected, usize::from(REJECTED_HEARTBEATS_MAX));
+    assert!(is_rejected(81, 105_000), "it has used another node in between");
 }
 
 /// The items of all pages of a snapshot or of the unsaved changes.

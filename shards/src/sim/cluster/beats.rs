@@ -32,6 +32,8 @@ pub struct Beater {
     /// What it publishes as a node has confirmed.
     confirmed: Option<String>,
     call: u64,
+    /// The host of its last call, and how many other hosts it has tried with that call.
+    attempt: (usize, usize),
     /// The last call was answered.
     is_answered: bool,
     /// How often it has registered something else.
@@ -54,6 +56,7 @@ impl Beater {
             is_there: false,
             confirmed: None,
             call: 0,
+            attempt: (0, 0),
             is_answered: true,
             changes: 0,
             settles_ms: 0,
@@ -133,9 +136,26 @@ impl World {
         let late_ms = if is_beat { self.random.between(0, late_ms) } else { 0 };
         self.note(|_| format!("beater {beater} asks node {host} in {late_ms} ms: {call:?}"));
         self.summary.beats += 1;
+        self.beaters[beater].attempt = (host, 0);
         let Some(node) = &self.hosts[host].node else { return };
         let at = Life { host, incarnation: node.run.incarnation };
         self.clock.at(now_ms + late_ms, Event::Call { at, beater, number, call });
+    }
+
+    /// Repeats a failed heartbeat on the next server, as SDKs do.
+    fn fail_over(&mut self, beater: usize) {
+        let of = &mut self.beaters[beater];
+        let Some(call @ Call::Beat { .. }) = of.next() else { return };
+        while of.attempt.1 + 1 < self.hosts.len() {
+            of.attempt.1 += 1;
+            let host = (of.attempt.0 + of.attempt.1) % self.hosts.len();
+            if let Some(node) = self.hosts[host].node.as_ref().filter(|node| node.serves()) {
+                let (at, number) = (Life { host, incarnation: node.run.incarnation }, of.call);
+                return self
+                    .clock
+                    .at(self.clock.now_ms + 1, Event::Call { at, beater, number, call });
+            }
+        }
     }
 
     pub(super) fn beaten(&mut self, beater: usize, number: u64, answer: &Answer) {
@@ -150,7 +170,7 @@ impl World {
             Answer::UnknownInstance => of.is_there = false,
             Answer::Beaten { .. } => {}
             // A call that was handed over may still be carried out.
-            _ => return,
+            _ => return self.fail_over(beater),
         }
         of.is_answered = true;
         let text = of.instance.text();

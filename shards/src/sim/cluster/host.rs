@@ -9,7 +9,7 @@ use crate::sim::random::Random;
 const REVISIONS_AHEAD: u64 = 240_000;
 
 pub struct Host {
-    id: u64,
+    pub id: u64,
     cores: u16,
     pub node: Option<Node>,
     /// The instances of the last run.

@@ -1,10 +1,12 @@
 //! One run of a simulated node: its cores, the lanes between them, and its side of the links.
 
+use crate::distro::assessment::Assessment;
 use crate::distro::item::{Items, Run};
 use crate::distro::peers::Peers;
+use crate::distro::retention::Departure;
 use crate::distro::{Part, Reply, Request};
 use crate::key::{Core, Map, Peer};
-use crate::limits::{SLOW_REDO_MS, UNREACHABLE_RETENTION_MS};
+use crate::limits::UNREACHABLE_RETENTION_MS;
 use crate::message::call::Call;
 use crate::message::effect::{Effect, Effects};
 use crate::message::reset::{Reset, Which};
@@ -65,6 +67,8 @@ pub struct Chore {
     pub pages: Vec<Items>,
     /// Whether the file is being written.
     pub writes: bool,
+    /// Publications of the last run that a sweep has kept.
+    kept: u32,
 }
 
 pub struct Node {
@@ -76,10 +80,13 @@ pub struct Node {
     pub servers: Vec<Server>,
     net: Net,
     pub peers: Peers,
+    pub assessment: Assessment,
     pub uses_links: bool,
     pub phase: Phase,
-    /// It shows instances of its last run, until this time.
-    pub earlier_until_ms: Option<u64>,
+    /// The expiry of the instances of its last run, while it lists some.
+    pub last_run: Option<Departure>,
+    /// When it began to serve.
+    pub serves_ms: u64,
     /// The part of them that is being dropped, or was last.
     cleared: Part,
     pub asked: BTreeMap<u32, Asked>,
@@ -115,9 +122,11 @@ impl Node {
             servers: (0..cores).map(server).collect(),
             net: Net::new(map, None),
             peers,
+            assessment: Assessment::default(),
             uses_links: false,
             phase: Phase::Loads,
-            earlier_until_ms: None,
+            last_run: None,
+            serves_ms: 0,
             cleared: Part::All,
             asked: BTreeMap::new(),
             last_ticket: 0,
@@ -159,7 +168,7 @@ impl Node {
         let mut chore = Chore::default();
         let peer = Peer::EARLIER;
         if pages.iter().any(|items| !items.is_empty()) {
-            self.earlier_until_ms = Some(u64::MAX);
+            self.last_run = Some(Departure::LAST_RUN);
             for core in (0..self.map.cores).map(Core) {
                 chore.steps.push_back((core, Request::Departed { peer, is_gone: true }));
             }
@@ -183,11 +192,10 @@ impl Node {
 
     /// Begins to drop the instances of the last run that are due.
     pub fn expire_earlier(&mut self, now_ms: u64) {
-        if self.cleared == Part::PromptRedo {
-            return self.clear(Part::All, now_ms);
+        let (elapsed_ms, conditions) = (now_ms - self.serves_ms, self.peers.conditions());
+        if let Some(part) = self.last_run.and_then(|of| of.due(elapsed_ms, conditions)) {
+            self.clear(part, now_ms);
         }
-        self.clear(Part::PromptRedo, now_ms);
-        self.earlier_until_ms = Some(self.began_ms + SLOW_REDO_MS);
     }
 
     /// Begins to drop a part of the instances of the last run.
@@ -196,7 +204,7 @@ impl Node {
         let forget = Request::Forget { peer: Peer::EARLIER, from: 0, part };
         let steps = (0..self.map.cores).map(|core| (Core(core), forget.clone())).collect();
         self.chore = Some(Chore { steps, ..Chore::default() });
-        self.earlier_until_ms = None;
+        self.last_run = self.last_run.filter(|_| part != Part::All);
         self.next_step(now_ms);
     }
 
@@ -225,11 +233,15 @@ impl Node {
                 let rest = next.map(|from| (core, Request::Published { from }));
                 rest.into_iter().for_each(|step| chore.steps.push_front(step));
             }
-            Reply::Forgotten { next, .. } => {
+            Reply::Forgotten { next, kept, .. } => {
+                chore.kept += kept;
                 let forget =
                     |from| Request::Forget { peer: Peer::EARLIER, from, part: self.cleared };
                 let rest = next.map(|from| (core, forget(from)));
                 rest.into_iter().for_each(|step| chore.steps.push_front(step));
+                if let Some(last_run) = self.last_run.as_mut().filter(|_| chore.steps.is_empty()) {
+                    last_run.swept(now_ms - self.serves_ms, self.cleared, 0, chore.kept);
+                }
             }
             _ => {}
         }

@@ -32,9 +32,6 @@ impl World {
         self.summary.messages += 1;
         let Some(incarnation) = self.node(to).map(|node| node.run.incarnation) else {
             let is_cut = self.links[host][to].is_cut(now_ms) || self.links[to][host].is_cut(now_ms);
-            if let (Wanted::Greet { feed }, Some(node), false) = (wanted, self.node(host), is_cut) {
-                node.peers.refused(feed);
-            }
             return self.give_up(call, now_ms + if is_cut { SILENCE_MS } else { 1 });
         };
         let is_call = matches!(wanted, Wanted::Call { .. });

@@ -29,9 +29,6 @@ use std::collections::BTreeMap;
 const TICK_MS: u64 = 100;
 const SAVE_MS: u64 = 1_000;
 
-/// How long a node shows the instances of its last run, ms.
-const REDO_MS: u64 = 15_000;
-
 /// How much later than the previous node a node applies a new cluster version, ms.
 const VERSION_LAG_MS: u64 = 300;
 
@@ -356,9 +353,6 @@ impl World {
                 Act::Returning { node, outstanding } => {
                     self.note(|_| format!("node {host} waits for {outstanding} clients of {node}"));
                 }
-                Act::Unreachable { addresses } => {
-                    self.note(|_| format!("node {host} cannot reach {addresses:?}"));
-                }
                 Act::Dropped { node, services } => {
                     let text = format!("node {host} drops {node}; {services} services lose much");
                     self.note(|_| text);
@@ -415,6 +409,7 @@ impl World {
 
     fn tick(&mut self, at: Life) {
         self.check_version(at.host);
+        self.assess(at.host);
         let now_ms = self.clock.now_ms;
         self.clock.at(now_ms + TICK_MS, Event::Tick { at });
         let Some(node) = self.node(at.host) else { return };
@@ -423,16 +418,13 @@ impl World {
         if let Phase::TakesOver { since_ms } = node.phase
             && let Some(instances) = node.peers.taken_over(tick_ms - since_ms)
         {
-            if instances == Instances::Known && node.earlier_until_ms.is_some() {
+            if instances == Instances::Known && node.last_run.is_some() {
                 node.phase = Phase::Clears;
                 node.clear(Part::All, now_ms);
             } else {
                 self.serve(at.host, instances);
             }
-        } else if node.earlier_until_ms.is_some_and(|until_ms| until_ms <= now_ms)
-            && node.chore.is_none()
-            && !node.peers.is_partitioned()
-        {
+        } else if node.serves() && node.chore.is_none() {
             node.expire_earlier(now_ms);
         }
         self.carry_on(at.host);
@@ -444,7 +436,7 @@ impl World {
         let Some(node) = self.node(host) else { return };
         node.phase = Phase::Serves;
         node.peers.serve(instances);
-        node.earlier_until_ms = node.earlier_until_ms.map(|_| now_ms + REDO_MS);
+        node.serves_ms = now_ms;
         for core in (0..node.map.cores).map(Core) {
             node.put(core, Input::Started, now_ms);
         }

@@ -29,6 +29,10 @@ impl Endpoint {
         self.ip
     }
 
+    pub fn http(&self) -> SocketAddr {
+        (self.ip, HTTP_PORT).into()
+    }
+
     pub fn grpc(&self) -> SocketAddr {
         (self.ip, GRPC_PORT).into()
     }

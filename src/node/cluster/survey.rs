@@ -1,14 +1,16 @@
-//! Compares this node's Raft status with what the other nodes report.
+//! Compares this node's Raft status with what the other nodes report: identities, histories, and
+//! the inputs of the [assessment](nacre_shards::distro::assessment).
 
 use super::hello::{Hello, LocalNode};
 use super::limits::START_TIME;
 use super::probe::{Observations, Outcome};
+use nacre_shards::distro::assessment::{Inbound, Response, Voter};
 use nacre_storage::raft::Status;
 use std::fmt;
 use std::time::Instant;
 
 /// One moment's view of the cluster.
-pub struct Assessment<'a> {
+pub struct Survey<'a> {
     pub status: &'a Status,
     pub observations: &'a Observations,
     /// The configured member list.
@@ -47,7 +49,7 @@ impl fmt::Display for HistoryConflict {
 
 impl std::error::Error for HistoryConflict {}
 
-impl<'a> Assessment<'a> {
+impl<'a> Survey<'a> {
     /// The responding members of this cluster.
     pub fn peers(&self) -> impl Iterator<Item = &'a Hello> {
         let status = self.status;
@@ -103,7 +105,8 @@ impl<'a> Assessment<'a> {
         unready.map(|hello| hello.address.as_str()).collect()
     }
 
-    /// Whether a member's address times out. A quorum may then be running behind a partition.
+    /// Whether a member's address times out. A quorum is then likely to be running behind a
+    /// partition.
     pub fn may_be_partitioned(&self) -> bool {
         self.status
             .members
@@ -112,14 +115,35 @@ impl<'a> Assessment<'a> {
             .any(|seen| matches!(seen.outcome, Outcome::Pending | Outcome::Unreachable))
     }
 
-    /// Whether this node has a leader with a quorum. A follower also receives heartbeats from a
-    /// leader that has lost its quorum, and only that leader knows.
-    pub fn has_quorum(&self) -> bool {
-        let Some(leader) = self.status.leader else { return false };
-        let reports_loss = |hello: &Hello| {
-            hello.identity.is_some_and(|of| of.node == leader) && hello.view.is_quorum_lost
+    /// The leader, if it has a quorum. A follower also receives heartbeats from a leader that has
+    /// lost its quorum, and only that leader knows.
+    pub fn leader(&self) -> Option<u64> {
+        let has_lost_quorum = |hello: &Hello| hello.view.is_quorum_lost;
+        self.status.leader.filter(|leader| !self.peer(*leader).is_some_and(has_lost_quorum))
+    }
+
+    /// The last response of a member.
+    pub fn peer(&self, node: u64) -> Option<&'a Hello> {
+        self.peers().find(|hello| hello.identity.is_some_and(|of| of.node == node))
+    }
+
+    /// The other voters. `inbound` takes a member's id and the incarnation that has responded.
+    pub fn voters(&self, inbound: impl Fn(u64, Option<u64>) -> Inbound) -> Vec<Voter<'a>> {
+        let voter = |node: u64| {
+            let hello = self.peer(node);
+            let response =
+                hello.map(|of| Response { serves: of.serves, report: of.view.report.as_ref() });
+            Voter { node, inbound: inbound(node, hello.map(|of| of.incarnation)), response }
         };
-        !self.peers().any(reports_loss)
+        let members = self.status.members.iter();
+        let others = members.filter(|(node, _, is_voter)| *is_voter && *node != self.status.node);
+        others.map(|(node, ..)| voter(*node)).collect()
+    }
+
+    /// The address of a member.
+    pub fn address(&self, node: u64) -> Option<&'a str> {
+        let member = self.status.members.iter().find(|(id, ..)| *id == node);
+        member.map(|(_, address, _)| address.as_str())
     }
 
     /// The cluster's commit index: the leader's, or without a leader the highest that a responding
@@ -150,7 +174,7 @@ impl<'a> Assessment<'a> {
         if self.status.voters() == 1 {
             return Some(!foreign.is_empty());
         }
-        match self.has_quorum() {
+        match self.leader().is_some() {
             true => Some(false),
             false => foreign.iter().any(|hello| hello.has_formed_quorum()).then_some(true),
         }
@@ -212,7 +236,7 @@ mod tests {
         let outcome = Outcome::Responded(Box::new(hello));
         let seen = Observation { outcome, probed: now(), since: now() };
         let observations = Observations::from([("c".to_owned(), seen)]);
-        Assessment { status: &status, observations: &observations, listed: &[] }.conflict()
+        Survey { status: &status, observations: &observations, listed: &[] }.conflict()
     }
 
     #[test]

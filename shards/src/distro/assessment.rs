@@ -1,0 +1,309 @@
+//! One node's assessment of its cluster. Readiness, retention, cleanup, leadership and alerts all
+//! read it, and none of them judges connectivity by itself.
+//!
+//! A refused connection and a timeout mean the same here: a firewall can cause either while the
+//! member keeps serving its clients.
+
+use super::limits::{
+    INCOMPLETE_REPORT_MS, INCOMPLETE_UNREADY_MS, LEADER_TRANSFER_MS, RECONNECT_GRACE_MS,
+};
+use super::retention::Visibility;
+use std::collections::BTreeMap;
+
+/// How a voter's instances arrive at this node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Inbound {
+    Synced,
+    /// All links are open, and a repair is in progress.
+    Syncing,
+    /// The control connection is open, but a core link is down or keeps failing.
+    Failing,
+    Disconnected,
+    /// It has announced its shutdown, and has not been seen to start again.
+    ShutDown,
+}
+
+/// The state of a node's instance lists.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Lists {
+    /// The node is not ready, has no leader, or has just lost contact with a member.
+    #[default]
+    Unknown,
+    /// The node has a quorum, and the instances of every member that is known to be serving.
+    Complete,
+    /// The instances of a serving member do not arrive.
+    Incomplete,
+    /// The node does not exchange instances with a quorum.
+    Isolated,
+}
+
+/// What a node reports to the others about its assessment.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Report {
+    pub lists: Lists,
+    /// The number of other voters that it reaches and that reach it.
+    pub links: u16,
+    /// The voters that respond to its requests.
+    pub reaches: Vec<u64>,
+    /// The serving voters whose instances it receives.
+    pub sources: Vec<u64>,
+}
+
+/// A voter's response to this node's last probe.
+#[derive(Debug, Clone, Copy)]
+pub struct Response<'a> {
+    /// Its startup is over, so it may have clients.
+    pub serves: bool,
+    /// `None` from releases before 0.2.0.
+    pub report: Option<&'a Report>,
+}
+
+/// Another voter. Learners are not assessed, because they have no clients.
+#[derive(Debug, Clone, Copy)]
+pub struct Voter<'a> {
+    pub node: u64,
+    pub inbound: Inbound,
+    pub response: Option<Response<'a>>,
+}
+
+/// Everything that an assessment is based on.
+#[derive(Debug, Clone, Copy)]
+pub struct Inputs<'a> {
+    pub node: u64,
+    /// This node's startup is over.
+    pub serves: bool,
+    /// Nothing but the assessment keeps this node from being ready.
+    pub is_healthy: bool,
+    /// The leader from which this node receives heartbeats, unless it reports a lost quorum.
+    pub leader: Option<u64>,
+    pub voters: &'a [Voter<'a>],
+    /// `nacre.naming.unreachable-retention-ms`.
+    pub retention_ms: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Presence {
+    Synced,
+    Syncing,
+    /// It is starting or has shut down, so it has no clients.
+    Idle,
+    /// It is serving, according to itself or a peer, but its instances do not arrive.
+    Missing,
+    /// No sign of it. It is dead, or serves clients behind a partition.
+    Lost,
+}
+
+/// The conclusions of one node.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Assessment {
+    /// This node exchanges messages in both directions with a leader that has a quorum.
+    pub has_quorum: bool,
+    /// This node has no quorum, and other nodes may have one.
+    pub is_in_minority: bool,
+    pub visibility: Visibility,
+    /// The serving voters whose instances have not arrived for a while.
+    pub missing: Vec<u64>,
+    /// The voters whose instances do not arrive, until the retention time has passed.
+    pub unreachable: Vec<u64>,
+    /// The voters with complete lists, if this node must send its clients to them.
+    pub replacements: Vec<u64>,
+    /// The nodes that must not own health checks, because others have a better view.
+    pub excluded: Vec<u64>,
+    /// On the leader: a voter with links to more members.
+    pub better_leader: Option<u64>,
+    /// This node is the leader, and every voter is serving and synced. Only then does the absence
+    /// of an instance justify deleting replicated state.
+    pub may_clean_up: bool,
+    pub report: Report,
+    timers: Timers,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct Timers {
+    absent_since_ms: BTreeMap<u64, u64>,
+    missing_since_ms: Option<u64>,
+    /// No member was missing at some time since this node began to serve.
+    was_complete: bool,
+    isolated_until_ms: u64,
+    better_leader_since_ms: Option<u64>,
+}
+
+impl Voter<'_> {
+    fn report(&self) -> Option<&Report> {
+        self.response?.report
+    }
+
+    fn reports(&self, lists: Lists) -> bool {
+        self.report().is_some_and(|report| report.lists == lists)
+    }
+
+    fn is_starting(&self) -> bool {
+        self.response.is_some_and(|response| !response.serves)
+    }
+
+    /// Whether instances and requests flow in both directions.
+    fn is_connected(&self) -> bool {
+        self.response.is_some() && matches!(self.inbound, Inbound::Synced | Inbound::Syncing)
+    }
+
+    fn presence(&self, voters: &[Voter<'_>]) -> Presence {
+        let mut reports = voters.iter().filter_map(Voter::report);
+        match self.inbound {
+            Inbound::Synced => Presence::Synced,
+            _ if self.is_starting() => Presence::Idle,
+            Inbound::Syncing => Presence::Syncing,
+            Inbound::Failing => Presence::Missing,
+            _ if reports.any(|report| report.sources.contains(&self.node)) => Presence::Missing,
+            Inbound::ShutDown => Presence::Idle,
+            // An isolated member sends its clients away, like one that does not respond.
+            Inbound::Disconnected if self.reports(Lists::Isolated) => Presence::Lost,
+            Inbound::Disconnected if self.response.is_some() => Presence::Missing,
+            Inbound::Disconnected => Presence::Lost,
+        }
+    }
+}
+
+impl Inputs<'_> {
+    fn nodes(&self, is_selected: impl Fn(&Voter<'_>) -> bool) -> Vec<u64> {
+        self.voters.iter().filter(|voter| is_selected(voter)).map(|voter| voter.node).collect()
+    }
+
+    fn any_is(&self, presence: Presence) -> bool {
+        self.voters.iter().any(|voter| voter.presence(self.voters) == presence)
+    }
+
+    fn has_quorum(&self) -> bool {
+        let responds = |node| self.voters.iter().any(|of| of.node == node && of.response.is_some());
+        self.leader.is_some_and(|leader| leader == self.node || responds(leader))
+    }
+
+    /// Whether this node exchanges instances with a quorum, or with every voter that may have some.
+    fn is_connected(&self) -> bool {
+        let connected = self.voters.iter().filter(|voter| voter.is_connected()).count();
+        let is_idle = |voter: &Voter<'_>| voter.presence(self.voters) == Presence::Idle;
+        (connected + 1) * 2 > self.voters.len() + 1
+            || self.voters.iter().all(|voter| voter.is_connected() || is_idle(voter))
+    }
+
+    /// The voter with the most links, if it has more than this node's `links`.
+    fn better_leader(&self, links: u16) -> Option<u64> {
+        let rank = |voter: &Voter<'_>| {
+            let report = voter.report().filter(|report| report.lists != Lists::Isolated)?;
+            Some((report.links, report.lists == Lists::Complete, voter.node))
+        };
+        let (most, _, node) = self.voters.iter().filter_map(rank).max()?;
+        (most > links).then_some(node)
+    }
+
+    fn links(&self) -> u16 {
+        let reaches_back = |report: &Report| report.reaches.contains(&self.node);
+        let responses = self.voters.iter().filter_map(|voter| voter.response);
+        responses.filter(|response| response.report.is_none_or(reaches_back)).count() as u16
+    }
+}
+
+impl Assessment {
+    /// The assessment at `now_ms`. The previous one only tells how long each condition has held.
+    pub fn next(&self, now_ms: u64, inputs: &Inputs<'_>) -> Self {
+        let presence = |voter: &Voter<'_>| voter.presence(inputs.voters);
+        let (has_quorum, is_connected) = (inputs.has_quorum(), inputs.is_connected());
+        let missing = inputs.nodes(|voter| presence(voter) == Presence::Missing);
+        let complete = inputs.nodes(|voter| voter.reports(Lists::Complete));
+        let (links, is_leader) = (inputs.links(), inputs.leader == Some(inputs.node));
+        let better_leader = inputs.better_leader(links).filter(|_| is_leader);
+        // A node that can see a working quorum must not hold instances forever: the quorum may
+        // be receiving them.
+        let is_isolated = !is_connected && complete.is_empty();
+
+        let timers = self.timers.next(now_ms, inputs, is_isolated, better_leader.is_some());
+        let has_lasted = |since_ms: Option<u64>, ms| since_ms.is_some_and(|at| now_ms >= at + ms);
+        // A node that has just started has no clients to lose, so it does not wait.
+        let was_missing_for =
+            |ms| has_lasted(timers.missing_since_ms, if timers.was_complete { ms } else { 0 });
+        let is_recent = |since_ms: &u64| now_ms < since_ms + inputs.retention_ms;
+        let unreachable =
+            inputs.nodes(|voter| timers.absent_since_ms.get(&voter.node).is_some_and(is_recent));
+        let is_incomplete = was_missing_for(INCOMPLETE_REPORT_MS);
+        let lists = match () {
+            () if !is_connected => Lists::Isolated,
+            () if is_incomplete => Lists::Incomplete,
+            () if missing.is_empty() && has_quorum && inputs.serves && inputs.is_healthy => {
+                Lists::Complete
+            }
+            () => Lists::Unknown,
+        };
+        let mut excluded = inputs.nodes(|voter| voter.reports(Lists::Incomplete));
+        excluded.extend(is_incomplete.then_some(inputs.node));
+        excluded.retain(|_| lists == Lists::Complete || !complete.is_empty());
+        let is_source =
+            |voter: &Voter<'_>| voter.inbound == Inbound::Synced && !voter.is_starting();
+        let may_have_quorum = |voter: &Voter<'_>| match voter.response {
+            Some(_) => voter.reports(Lists::Complete),
+            None => presence(voter) != Presence::Idle,
+        };
+        let is_unready = inputs.serves && was_missing_for(INCOMPLETE_UNREADY_MS);
+        let sources = inputs.nodes(is_source);
+        Self {
+            has_quorum,
+            is_in_minority: !has_quorum && inputs.voters.iter().any(may_have_quorum),
+            visibility: match () {
+                () if is_isolated || now_ms < timers.isolated_until_ms => Visibility::Isolated,
+                () if !missing.is_empty() || inputs.any_is(Presence::Syncing) => {
+                    Visibility::Incomplete
+                }
+                () if !unreachable.is_empty() => Visibility::MemberUnreachable,
+                () => Visibility::Complete,
+            },
+            missing: if is_unready { missing } else { Vec::new() },
+            unreachable,
+            replacements: if is_unready { complete } else { Vec::new() },
+            excluded,
+            better_leader: better_leader
+                .filter(|_| has_lasted(timers.better_leader_since_ms, LEADER_TRANSFER_MS)),
+            may_clean_up: is_leader
+                && lists == Lists::Complete
+                && sources.len() == inputs.voters.len(),
+            report: Report {
+                lists,
+                links,
+                reaches: inputs.nodes(|voter| voter.response.is_some()),
+                sources,
+            },
+            timers,
+        }
+    }
+}
+
+impl Timers {
+    fn next(
+        &self,
+        now_ms: u64,
+        inputs: &Inputs<'_>,
+        is_isolated: bool,
+        has_better_leader: bool,
+    ) -> Self {
+        let since = |last: Option<u64>, holds: bool| holds.then(|| last.unwrap_or(now_ms));
+        let absent_since = |voter: &Voter<'_>| {
+            let presence = voter.presence(inputs.voters);
+            let is_absent = matches!(presence, Presence::Missing | Presence::Lost);
+            Some((voter.node, since(self.absent_since_ms.get(&voter.node).copied(), is_absent)?))
+        };
+        let is_missing = inputs.any_is(Presence::Missing);
+        // A link that keeps reconnecting must not restart the timer.
+        let is_repairing = self.missing_since_ms.is_some() && inputs.any_is(Presence::Syncing);
+        Self {
+            absent_since_ms: inputs.voters.iter().filter_map(absent_since).collect(),
+            missing_since_ms: since(self.missing_since_ms, is_missing || is_repairing),
+            was_complete: self.was_complete || inputs.serves && !is_missing,
+            // When a partition heals, the links return one after the other.
+            isolated_until_ms: match is_isolated && inputs.serves {
+                true => now_ms + RECONNECT_GRACE_MS,
+                false => self.isolated_until_ms,
+            },
+            better_leader_since_ms: since(self.better_leader_since_ms, has_better_leader),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,177 @@
+//! Nodes that assess each other over a network with broken links.
+
+use super::*;
+
+const STEP_MS: u64 = 500;
+
+/// Node 0 is the leader while it reaches a majority.
+struct Cluster {
+    nodes: Vec<Assessment>,
+    now_ms: u64,
+    /// Connections that the first node opens to the second fail.
+    cut: Vec<(u64, u64)>,
+    /// The same for core links only.
+    failing: Vec<(u64, u64)>,
+    shut_down: Vec<u64>,
+}
+
+impl Cluster {
+    fn new(size: usize) -> Self {
+        let nodes = vec![Assessment::default(); size];
+        let (cut, failing, shut_down) = Default::default();
+        let mut cluster = Self { nodes, now_ms: 0, cut, failing, shut_down };
+        cluster.run_for(2_000);
+        cluster
+    }
+
+    fn reaches(&self, from: u64, to: u64) -> bool {
+        !self.cut.contains(&(from, to)) && !self.shut_down.iter().any(|of| [from, to].contains(of))
+    }
+
+    fn isolate(&mut self, node: u64) {
+        let all = 0..self.nodes.len() as u64;
+        self.cut.extend(all.flat_map(|other| [(node, other), (other, node)]));
+    }
+
+    fn assess(&self, node: u64) -> Assessment {
+        let voter = |other: u64| Voter {
+            node: other,
+            inbound: match () {
+                () if self.shut_down.contains(&other) => Inbound::ShutDown,
+                () if !self.reaches(other, node) => Inbound::Disconnected,
+                () if self.failing.contains(&(other, node)) => Inbound::Failing,
+                () => Inbound::Synced,
+            },
+            response: self.reaches(node, other).then(|| Response {
+                serves: true,
+                report: Some(&self.nodes[other as usize].report),
+            }),
+        };
+        let size = self.nodes.len() as u64;
+        let voters: Vec<_> = (0..size).filter(|other| *other != node).map(voter).collect();
+        let followers = (1..size).filter(|other| self.reaches(0, *other)).count() as u64;
+        let has_leader = (followers + 1) * 2 > size && (node == 0 || self.reaches(0, node));
+        let inputs = Inputs {
+            node,
+            serves: true,
+            is_healthy: true,
+            leader: has_leader.then_some(0),
+            voters: &voters,
+            retention_ms: 180_000,
+        };
+        self.nodes[node as usize].next(self.now_ms, &inputs)
+    }
+
+    fn run_for(&mut self, ms: u64) {
+        for _ in 0..ms / STEP_MS {
+            self.now_ms += STEP_MS;
+            self.nodes = (0..self.nodes.len() as u64).map(|node| self.assess(node)).collect();
+        }
+    }
+
+    fn each<T>(&self, read: impl Fn(&Assessment) -> T) -> Vec<T> {
+        self.nodes.iter().map(read).collect()
+    }
+
+    fn ready(&self) -> Vec<bool> {
+        self.each(|node| node.replacements.is_empty())
+    }
+}
+
+#[test]
+fn only_the_leader_of_a_healthy_cluster_cleans_up() {
+    let cluster = Cluster::new(3);
+    assert_eq!(cluster.each(|node| node.may_clean_up), [true, false, false]);
+    assert_eq!(cluster.each(|node| node.report.lists), [Lists::Complete; 3]);
+    assert_eq!(cluster.each(|node| node.visibility), [Visibility::Complete; 3]);
+}
+
+#[test]
+fn followers_that_lose_each_other_become_unready_after_a_delay() {
+    let mut cluster = Cluster::new(3);
+    cluster.cut = vec![(1, 2), (2, 1)];
+    cluster.run_for(INCOMPLETE_UNREADY_MS - STEP_MS);
+    assert_eq!(cluster.ready(), [true; 3]);
+    assert_eq!(cluster.nodes[0].excluded, [1, 2]);
+    cluster.run_for(2 * STEP_MS);
+    assert_eq!(cluster.ready(), [true, false, false]);
+    assert_eq!(cluster.nodes[1].missing, [2]);
+    assert_eq!(cluster.nodes[0].better_leader, None);
+    cluster.cut.clear();
+    cluster.run_for(STEP_MS);
+    assert_eq!(cluster.ready(), [true; 3]);
+}
+
+#[test]
+fn a_node_whose_core_links_fail_is_unready_only_while_a_complete_node_exists() {
+    let mut cluster = Cluster::new(3);
+    cluster.failing = vec![(2, 1)];
+    cluster.run_for(2 * INCOMPLETE_UNREADY_MS);
+    assert_eq!(cluster.ready(), [true, false, true]);
+    cluster.failing = vec![(2, 1), (1, 0), (0, 2)];
+    cluster.run_for(2 * INCOMPLETE_UNREADY_MS);
+    assert_eq!(cluster.ready(), [true; 3]);
+    assert_eq!(cluster.each(|node| node.excluded.len()), [0; 3]);
+    assert!(!cluster.nodes[0].may_clean_up);
+}
+
+#[test]
+fn the_leader_hands_over_whichever_of_its_links_is_broken() {
+    for size in [3, 5] {
+        let inbound = (1..size).map(|node| (node, 0)).collect();
+        for cut in [vec![(0, 1)], vec![(1, 0)], vec![(0, 1), (1, 0)], inbound] {
+            let mut cluster = Cluster::new(size as usize);
+            cluster.cut.clone_from(&cut);
+            cluster.run_for(LEADER_TRANSFER_MS + 4 * STEP_MS);
+            assert_eq!(cluster.nodes[0].better_leader, Some(size - 1), "{cut:?} of {size}");
+        }
+    }
+}
+
+#[test]
+fn an_isolated_node_stays_ready_and_blocks_cleanup_for_as_long_as_it_is_absent() {
+    let mut cluster = Cluster::new(3);
+    cluster.isolate(2);
+    cluster.run_for(179_000);
+    assert_eq!(cluster.ready(), [true; 3]);
+    assert_eq!(cluster.each(|node| node.is_in_minority), [false, false, true]);
+    let visibility = |cluster: &Cluster| [0, 2].map(|node| cluster.nodes[node].visibility);
+    assert_eq!(visibility(&cluster), [Visibility::MemberUnreachable, Visibility::Isolated]);
+    cluster.run_for(2_000);
+    assert_eq!(visibility(&cluster), [Visibility::Complete, Visibility::Isolated]);
+    assert!(!cluster.nodes[0].may_clean_up);
+    cluster.cut.clear();
+    cluster.run_for(RECONNECT_GRACE_MS - STEP_MS);
+    assert_eq!(visibility(&cluster), [Visibility::Complete, Visibility::Isolated]);
+    cluster.run_for(STEP_MS);
+    assert_eq!(visibility(&cluster), [Visibility::Complete; 2]);
+}
+
+#[test]
+fn a_node_that_cannot_send_does_not_attract_the_clients_of_the_others() {
+    let mut cluster = Cluster::new(3);
+    cluster.cut = vec![(2, 0), (2, 1)];
+    cluster.run_for(2 * INCOMPLETE_UNREADY_MS);
+    assert_eq!(cluster.ready(), [true; 3]);
+    assert_eq!(cluster.each(|node| node.is_in_minority), [false, false, true]);
+    assert_eq!(cluster.nodes[0].visibility, Visibility::MemberUnreachable);
+}
+
+#[test]
+fn the_survivor_of_announced_shutdowns_keeps_its_clients_and_expires_instances() {
+    let mut cluster = Cluster::new(3);
+    cluster.shut_down = vec![0, 1];
+    cluster.run_for(STEP_MS);
+    let survivor = &cluster.nodes[2];
+    assert!(!survivor.has_quorum && !survivor.is_in_minority);
+    assert_eq!(survivor.visibility, Visibility::Complete);
+}
+
+#[test]
+fn a_node_that_starts_with_a_missing_member_is_unready_immediately() {
+    let mut cluster = Cluster::new(3);
+    cluster.cut = vec![(2, 1)];
+    cluster.nodes[1] = Assessment::default();
+    cluster.run_for(STEP_MS);
+    assert_eq!(cluster.ready(), [true, false, true]);
+}

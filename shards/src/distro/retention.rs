@@ -1,0 +1,232 @@
+//! When a publication whose client is out of contact expires. [`decide`] is the only place that
+//! knows; `docs/instance-availability.md` shows it as a table.
+
+use super::Part;
+use super::control::{Expiry, Stage};
+use super::limits::SILENT_SWEEP_MS;
+use super::returns::Returns;
+use crate::limits::{DISTRO_FORGET_MS, MEMBER_SILENCE_MS, SLOW_REDO_MS};
+
+/// How much of the cluster a node can see. A client that it does not see may be on any member whose
+/// instances do not arrive.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Visibility {
+    /// No member may have clients that this node does not know of.
+    #[default]
+    Complete,
+    /// No node of this node's quorum has contact with some member.
+    MemberUnreachable,
+    /// The instances of a running member do not arrive, or are being repaired.
+    Incomplete,
+    /// This node exchanges instances with no quorum.
+    Isolated,
+}
+
+/// Why a publication's client is out of contact.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cause {
+    /// It was asked to reconnect, and has disconnected.
+    Redirect { grace_ms: u64 },
+    /// Its node has stopped, restarted or become unreachable.
+    Departure,
+    /// The same, and the service would lose more than `nacre.naming.sudden-loss`.
+    SuddenLoss,
+    /// It is an HTTP client that can use other nodes, and its heartbeats have stopped.
+    Heartbeats { timeout_ms: u64 },
+}
+
+/// The facts about one publication.
+#[derive(Debug, Clone, Copy)]
+pub struct Retained {
+    pub cause: Cause,
+    /// Its SDK registers again only long after it has reconnected.
+    pub is_slow_sdk: bool,
+    /// The time that a large fleet needs to register again, from the same start as `elapsed_ms`.
+    pub returning_ms: u64,
+    /// The time since its client was last in contact.
+    pub elapsed_ms: u64,
+}
+
+/// The facts about the node that decides.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Conditions {
+    pub visibility: Visibility,
+    /// `nacre.naming.unreachable-retention-ms`.
+    pub retention_ms: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Decision {
+    /// Until `elapsed_ms` has this value, unless the conditions change.
+    Keep {
+        until_ms: u64,
+    },
+    Expire,
+}
+
+/// Whether a publication stays listed.
+pub fn decide(retained: Retained, conditions: Conditions) -> Decision {
+    let Retained { cause, is_slow_sdk, returning_ms, elapsed_ms } = retained;
+    let for_cause_ms = match cause {
+        Cause::Redirect { grace_ms } => grace_ms.max(returning_ms),
+        Cause::Departure => DISTRO_FORGET_MS.max(returning_ms),
+        Cause::SuddenLoss => DISTRO_FORGET_MS.max(returning_ms) + DISTRO_FORGET_MS,
+        Cause::Heartbeats { timeout_ms } => timeout_ms,
+    };
+    let for_visibility_ms = match (conditions.visibility, cause) {
+        // An isolated node rejects heartbeats, so their clients turn to the quorum.
+        (Visibility::Complete, _) | (Visibility::MemberUnreachable, Cause::Heartbeats { .. }) => 0,
+        (Visibility::MemberUnreachable | Visibility::Incomplete, _) => conditions.retention_ms,
+        (Visibility::Isolated, _) => u64::MAX,
+    };
+    let for_sdk_ms = if is_slow_sdk { SLOW_REDO_MS } else { 0 };
+    match for_cause_ms.max(for_visibility_ms).max(for_sdk_ms) {
+        until_ms if elapsed_ms < until_ms => Decision::Keep { until_ms },
+        _ => Decision::Expire,
+    }
+}
+
+impl Retained {
+    /// A publication of a prompt SDK, in a fleet that needs no extra time.
+    pub fn new(cause: Cause, elapsed_ms: u64) -> Self {
+        Self { cause, is_slow_sdk: false, returning_ms: 0, elapsed_ms }
+    }
+
+    pub fn has_expired(self, conditions: Conditions) -> bool {
+        decide(self, conditions) == Decision::Expire
+    }
+}
+
+/// Schedules the sweeps that remove the publications of a departed node, or of this node's last
+/// run. All times are measured from the node's last message, or from the end of startup.
+#[derive(Debug, Clone, Copy)]
+pub struct Departure {
+    /// The publications that are still listed.
+    stage: Stage,
+    /// [`Cause::SuddenLoss`] applies.
+    spares: bool,
+    /// `None` until the publications were counted.
+    returns: Option<Returns>,
+    returning_ms: u64,
+    count_at_ms: u64,
+    /// The next sweep for HTTP clients; `None` if none is left.
+    silent_at_ms: Option<u64>,
+}
+
+impl Departure {
+    /// Of another node.
+    pub const NODE: Self = Self {
+        stage: Stage::All,
+        spares: true,
+        returns: None,
+        returning_ms: 0,
+        count_at_ms: 0,
+        silent_at_ms: Some(0),
+    };
+
+    /// Of this node's last run.
+    pub const LAST_RUN: Self = Self { spares: false, ..Self::NODE };
+
+    /// Continues the schedule of the peer that has relayed the publications.
+    pub fn relayed(expiry: Expiry) -> Self {
+        let (left_ms, elapsed_ms) = (u64::from(expiry.left_ms), u64::from(expiry.elapsed_ms));
+        let is_extended = expiry.stage != Stage::SlowRedo && left_ms > DISTRO_FORGET_MS;
+        let returning_ms = if is_extended { elapsed_ms + left_ms } else { 0 };
+        Self {
+            stage: expiry.stage,
+            returns: Some(if is_extended { Returns::UNCOUNTED } else { Returns::default() }),
+            returning_ms,
+            count_at_ms: returning_ms,
+            ..Self::NODE
+        }
+    }
+
+    /// The schedule, for a starting peer. Older releases read only the remaining times; more than
+    /// one interval means that clients are still returning.
+    pub fn expiry(&self, elapsed_ms: u64) -> Expiry {
+        let is_returning = self.returns.is_some_and(Returns::may_continue);
+        let extra_ms = if is_returning { DISTRO_FORGET_MS + 1 } else { 0 };
+        let left_ms = |stage| match decide(self.retained(stage, elapsed_ms), Conditions::default())
+        {
+            Decision::Keep { until_ms } => (until_ms - elapsed_ms + extra_ms) as u32,
+            Decision::Expire => extra_ms as u32,
+        };
+        Expiry {
+            stage: self.stage,
+            left_ms: left_ms(self.stage),
+            slow_left_ms: left_ms(Stage::SlowRedo),
+            elapsed_ms: u32::try_from(elapsed_ms).unwrap_or(u32::MAX),
+        }
+    }
+
+    /// Whether many clients have yet to register again.
+    pub fn awaits_clients(&self) -> bool {
+        self.returns.is_some_and(Returns::are_many)
+    }
+
+    /// The publications whose expiry ends a stage.
+    fn retained(&self, stage: Stage, elapsed_ms: u64) -> Retained {
+        let is_spared = self.spares && stage != Stage::All;
+        Retained {
+            cause: if is_spared { Cause::SuddenLoss } else { Cause::Departure },
+            is_slow_sdk: stage == Stage::SlowRedo,
+            returning_ms: self.returning_ms,
+            elapsed_ms,
+        }
+    }
+
+    /// The sweep that is due. Its result is passed to [`Self::swept`] before the next call.
+    pub fn due(&self, elapsed_ms: u64, conditions: Conditions) -> Option<Part> {
+        let Some(returns) = self.returns else { return Some(Part::Moved) };
+        let sees_returns = conditions.visibility != Visibility::Isolated;
+        if returns.may_continue() && sees_returns && elapsed_ms >= self.count_at_ms {
+            return Some(Part::Moved);
+        }
+        let ends = |stage: Stage| {
+            self.stage <= stage && self.retained(stage, elapsed_ms).has_expired(conditions)
+        };
+        // Heartbeats fail until the other nodes have noticed the departure.
+        let silence_ms = elapsed_ms.saturating_sub(MEMBER_SILENCE_MS);
+        let is_silent_due = self.silent_at_ms.is_some_and(|at_ms| elapsed_ms >= at_ms)
+            && Retained::new(Cause::Heartbeats { timeout_ms: 1 }, silence_ms)
+                .has_expired(conditions);
+        match () {
+            () if ends(Stage::SlowRedo) => Some(Part::All),
+            () if ends(Stage::Spared) => Some(Part::PromptRedo),
+            () if ends(Stage::All) => Some(Part::Bearable),
+            () => is_silent_due.then_some(Part::Silent { silence_ms }),
+        }
+    }
+
+    /// Records the result of a sweep: `spared` services kept their instances, and `kept`
+    /// publications are left. Returns whether returning clients have extended the retention.
+    pub fn swept(&mut self, elapsed_ms: u64, part: Part, spared: u32, kept: u32) -> bool {
+        let next_ms = elapsed_ms + DISTRO_FORGET_MS;
+        match (part, &mut self.returns) {
+            (Part::Moved, None) => {
+                (self.returns, self.count_at_ms) = (Some(Returns::of(kept)), DISTRO_FORGET_MS);
+            }
+            (Part::Moved, Some(returns)) => {
+                let is_extended = returns.continues(kept, elapsed_ms);
+                if is_extended {
+                    (self.returning_ms, self.count_at_ms) = (next_ms, next_ms);
+                }
+                return is_extended;
+            }
+            (Part::Bearable, returns) if spared > 0 => {
+                // Clients may begin to return only now.
+                returns.iter_mut().for_each(Returns::resume);
+                self.stage = Stage::Spared;
+                self.count_at_ms = DISTRO_FORGET_MS.max(self.returning_ms) + DISTRO_FORGET_MS;
+            }
+            (Part::Bearable | Part::PromptRedo | Part::All, _) => self.stage = Stage::SlowRedo,
+            (Part::Silent { .. }, _) => {
+                self.silent_at_ms = (kept > 0).then_some(elapsed_ms + SILENT_SWEEP_MS);
+            }
+        }
+        false
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,100 @@
+use super::*;
+
+const NEVER: u64 = u64::MAX / 1_000;
+
+const VISIBILITIES: [Visibility; 4] = [
+    Visibility::Complete,
+    Visibility::MemberUnreachable,
+    Visibility::Incomplete,
+    Visibility::Isolated,
+];
+
+fn conditions(visibility: Visibility) -> Conditions {
+    Conditions { visibility, retention_ms: 180_000 }
+}
+
+/// The table in `docs/instance-availability.md`, in seconds.
+#[test]
+fn retention_by_cause_and_visibility() {
+    let redirect = Cause::Redirect { grace_ms: 30_000 };
+    let heartbeats = Cause::Heartbeats { timeout_ms: 15_000 };
+    for (cause, is_slow_sdk, returning_ms, expected) in [
+        (redirect, false, 0, [30, 180, 180, NEVER]),
+        (Cause::Departure, false, 0, [15, 180, 180, NEVER]),
+        (Cause::SuddenLoss, false, 0, [30, 180, 180, NEVER]),
+        (heartbeats, false, 0, [15, 15, 180, NEVER]),
+        (redirect, true, 0, [120, 180, 180, NEVER]),
+        (Cause::Departure, true, 0, [120, 180, 180, NEVER]),
+        (redirect, false, 300_000, [300, 300, 300, NEVER]),
+        (Cause::SuddenLoss, false, 300_000, [315, 315, 315, NEVER]),
+    ] {
+        for (visibility, seconds) in VISIBILITIES.into_iter().zip(expected) {
+            let at = |elapsed_ms| {
+                let retained = Retained { cause, is_slow_sdk, returning_ms, elapsed_ms };
+                decide(retained, conditions(visibility))
+            };
+            let Decision::Keep { until_ms } = at(0) else { panic!("{cause:?} expires at once") };
+            assert_eq!(until_ms / 1_000, seconds, "{cause:?}, {visibility:?}");
+            assert_eq!((at(until_ms - 1), at(until_ms)), (at(0), Decision::Expire));
+        }
+    }
+}
+
+/// The second of each sweep that drops connected clients, if `outstanding` gives the number of
+/// publications at a second.
+fn sweeps(
+    mut departure: Departure,
+    visibility: Visibility,
+    spared: u32,
+    outstanding: impl Fn(u32) -> u32,
+) -> Vec<(u32, Part)> {
+    let mut sweeps = Vec::new();
+    for second in 0..3_600 {
+        let elapsed_ms = u64::from(second) * 1_000;
+        while let Some(part) = departure.due(elapsed_ms, conditions(visibility)) {
+            let kept = if part == Part::Moved { outstanding(second) } else { 0 };
+            departure.swept(elapsed_ms, part, spared, kept);
+            if !matches!(part, Part::Moved | Part::Silent { .. }) {
+                sweeps.push((second, part));
+            }
+            if part == Part::All {
+                return sweeps;
+            }
+        }
+    }
+    sweeps
+}
+
+#[test]
+fn a_departure_expires_in_stages() {
+    let few = |departure, visibility, spared| sweeps(departure, visibility, spared, |_| 1);
+    let (bearable, all) = ((15, Part::Bearable), (120, Part::All));
+    assert_eq!(few(Departure::NODE, Visibility::Complete, 0), [bearable, all]);
+    let spared = (30, Part::PromptRedo);
+    assert_eq!(few(Departure::NODE, Visibility::Complete, 1), [bearable, spared, all]);
+    assert_eq!(few(Departure::LAST_RUN, Visibility::Complete, 1), [(15, Part::PromptRedo), all]);
+    assert_eq!(few(Departure::NODE, Visibility::MemberUnreachable, 1), [(180, Part::All)]);
+    assert_eq!(few(Departure::NODE, Visibility::Isolated, 1), []);
+}
+
+#[test]
+fn returning_clients_extend_a_departure() {
+    let first = |spared, outstanding: fn(u32) -> u32| {
+        sweeps(Departure::NODE, Visibility::Complete, spared, outstanding)[spared as usize]
+    };
+    let three_are_dead = |second: u32| 6_000u32.saturating_sub(100 * second) + 3;
+    assert_eq!(first(0, three_are_dead), (75, Part::Bearable));
+    let begin_late = |second: u32| 500 - u32::from(second > 18);
+    assert_eq!(first(1, begin_late), (60, Part::PromptRedo));
+}
+
+#[test]
+fn a_relayed_departure_keeps_its_deadline() {
+    let relayed = Departure::relayed(Departure::NODE.expiry(170_000));
+    let due = |elapsed_ms| relayed.due(elapsed_ms, conditions(Visibility::Incomplete));
+    assert_eq!((due(179_999), due(180_000)), (None, Some(Part::All)));
+
+    let mut returning = Departure::NODE;
+    returning.swept(0, Part::Moved, 0, 500);
+    assert!(Departure::relayed(returning.expiry(10_000)).awaits_clients());
+}

@@ -1,0 +1,46 @@
+//! Probes between nodes, from which each node assesses the cluster. They take no time.
+
+use crate::distro::assessment::{Inputs, Response, Voter};
+use crate::limits::UNREACHABLE_RETENTION_MS;
+use crate::sim::cluster::node::Phase;
+use crate::sim::cluster::world::World;
+
+impl World {
+    pub(super) fn assess(&mut self, host: usize) {
+        let now_ms = self.clock.now_ms;
+        let Some(node) = &self.hosts[host].node else { return };
+        let voter = |other: usize| {
+            let is_cut =
+                self.links[host][other].is_cut(now_ms) || self.links[other][host].is_cut(now_ms);
+            let of = &self.hosts[other];
+            let peer = of.node.as_ref().filter(|_| !is_cut && now_ms >= of.stalled_until_ms);
+            Voter {
+                node: of.id,
+                inbound: node.peers.inbound(of.id, peer.map(|peer| peer.run.incarnation)),
+                response: peer.map(|peer| Response {
+                    serves: matches!(peer.phase, Phase::Serves | Phase::Stops),
+                    report: Some(&peer.assessment.report),
+                }),
+            }
+        };
+        let voters: Vec<_> = (0..self.hosts.len()).filter(|of| *of != host).map(voter).collect();
+        let responding = voters.iter().filter(|voter| voter.response.is_some()).count();
+        let inputs = Inputs {
+            node: node.run.node,
+            serves: matches!(node.phase, Phase::Serves | Phase::Stops),
+            is_healthy: node.serves(),
+            // Raft is not simulated: any node that reaches a majority could be the leader.
+            leader: ((responding + 1) * 2 > self.hosts.len()).then_some(node.run.node),
+            voters: &voters,
+            retention_ms: UNREACHABLE_RETENTION_MS,
+        };
+        let assessment = node.assessment.next(node.tick_ms(now_ms), &inputs);
+        if assessment.visibility != node.assessment.visibility {
+            self.note(|_| format!("node {host} assesses {assessment:?}"));
+        }
+        if let Some(node) = self.node(host) {
+            node.peers.set_assessment(&assessment);
+            node.assessment = assessment;
+        }
+    }
+}

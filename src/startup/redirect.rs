@@ -1,0 +1,85 @@
+//! Sends clients to other nodes: to balance them, or because this node cannot serve them well.
+
+use crate::startup::cluster::Node;
+use nacre_node::cluster::balance::{Backoff, surplus};
+use nacre_node::cluster::hello::Hello;
+use nacre_node::reactor::replica::Replica;
+use nacre_node::telemetry::health::State;
+use nacre_runtime::executor::sleep;
+use nacre_shards::key::Core;
+use nacre_shards::message::call::Call;
+use nacre_shards::message::reset::{Place, Reset, Which};
+use nacre_storage::raft::Group;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// Interval of redirecting clients.
+const ROUND_SECONDS: u64 = 2;
+
+/// Runs as long as the core does.
+pub async fn run(node: Rc<Node>, group: Group<Replica>) {
+    let mut backoff = Backoff::default();
+    loop {
+        sleep(Duration::from_secs(ROUND_SECONDS)).await;
+        let (status, observations) = (group.status(), node.prober.observations());
+        let (cluster, assessment) = (node.survey(&status, &observations), node.assessment());
+        // Clients are sent only to nodes that serve every module that this node serves.
+        let mode = node.shared.tables.modules().local();
+        let is_eligible =
+            |hello: &&Hello| hello.is_ready() && hello.view.function_mode.includes(mode);
+        let has_alternative = cluster.peers().chain(cluster.foreign()).any(|of| is_eligible(&of));
+        let is_replacement = |hello: &&Hello| {
+            hello.identity.is_some_and(|of| assessment.replacements.contains(&of.node))
+        };
+        let replacements = cluster.peers().filter(is_eligible).filter(is_replacement);
+        let replacement = replacements.min_by_key(|hello| hello.clients);
+        let (own, readiness) = (node.me.clients.get(), &node.shared.readiness);
+        match readiness.get() {
+            State::Starting | State::Stopping => {}
+            _ if readiness.has_stale_store() && has_alternative => {
+                redirect(&node, |_| Which::Any(own as usize), None).await;
+            }
+            State::Impaired if replacement.is_some() => {
+                // Only subscribers are harmed by staying.
+                let to = replacement.map(|hello| hello.address.as_str());
+                redirect(&node, |_| Which::Subscribers, to).await;
+                if backoff.is_due(own) {
+                    redirect(&node, |_| Which::Optional, to).await;
+                }
+            }
+            _ if assessment.is_in_minority => {
+                if backoff.is_due(own) {
+                    redirect(&node, |_| Which::Optional, None).await;
+                }
+            }
+            state => {
+                backoff = Backoff::default();
+                if state == State::Up && node.settings.balances && !node.distro.awaits_clients() {
+                    rebalance(&node, cluster.peers().filter(is_eligible)).await;
+                }
+            }
+        }
+    }
+}
+
+/// Sends some clients to the least loaded node if this one has many more than the others.
+async fn rebalance(node: &Node, peers: impl Iterator<Item = &Hello>) {
+    // Clients may still be on their way to a node that has just started.
+    let settled = peers.filter(|hello| hello.is_settled);
+    let others: Vec<_> = settled.map(|hello| (hello.address.clone(), hello.clients)).collect();
+    let Some((count, to)) = surplus(node.me.clients.get(), &others, ROUND_SECONDS) else { return };
+    let cores = u64::from(node.shared.cores);
+    let share = |core: u16| Which::Any(((count + cores - 1 - u64::from(core)) / cores) as usize);
+    redirect(node, share, Some(to)).await;
+}
+
+/// Asks clients of each core to reconnect, to the member at `to` or to a server of their choice.
+async fn redirect(node: &Node, which: impl Fn(u16) -> Which, to: Option<&str>) {
+    let to = to.and_then(|to| to.rsplit_once(':'));
+    let to = to.map(|(ip, port)| Place { ip: ip.into(), port: port.into() });
+    for core in 0..node.shared.cores {
+        let reset = Box::new(Reset { which: which(core), to: to.clone() });
+        // A busy core keeps its clients until the next round.
+        let _ = node.shared.shard_client.ask(Call::Reset { core: Core(core), reset }).await;
+    }
+}

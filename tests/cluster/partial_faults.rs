@@ -1,0 +1,93 @@
+//! Faults of single links and directions. Their timing is tested by the unit tests and the
+//! simulation of `nacre-shards`.
+
+use super::availability::{ALL, assert_listed, connect, provide, wait_listed};
+use nacre_client::{Client, ServiceName};
+use nacre_testkit::http::{Client as HttpClient, Response};
+use nacre_testkit::testbed::firewall::Rule;
+use nacre_testkit::testbed::{DEADLINE, STABLE_LEADER, Testbed, throughout, wait_until};
+use std::time::Duration;
+
+const INSTANCE: &str = "/nacos/v1/ns/instance";
+
+fn send(bed: &Testbed, node: usize, method: &str, path: &str, query: &[(&str, &str)]) -> Response {
+    let client = HttpClient::new(bed[node].endpoint().http(), DEADLINE);
+    client
+        .request(method, path)
+        .header("User-Agent", "Nacos-Java-Client:v1.4.8")
+        .query(query)
+        .send()
+}
+
+fn wait_redirected(client: &Client) {
+    wait_until("a redirect", || {
+        client.drain_pushes().iter().any(|push| push.kind == "ConnectResetRequest")
+    });
+}
+
+#[test]
+fn followers_that_lose_each_other_shed_their_subscribers_and_delete_no_override() {
+    let (bed, [leader, first, second]) = Testbed::running(&[
+        STABLE_LEADER,
+        "nacos.naming.clean.expired-metadata.interval=100",
+        "nacos.naming.clean.expired-metadata.expired-time=2000",
+    ]);
+    let subscriber = connect(&bed, first);
+    subscriber.subscribe(&ServiceName::public("other"), "").expect("subscribe");
+    let rule = Rule::DROP.from(first).to(second);
+    [rule, rule.reversed()].into_iter().for_each(|rule| bed.network.add_rule(rule));
+    let provider = provide(&bed, second, "orders");
+    wait_listed(&bed, &[leader], "orders", 1);
+    let disable =
+        [("serviceName", "orders"), ("ip", "192.0.2.1"), ("port", "80"), ("enabled", "false")];
+    assert_eq!(send(&bed, leader, "PUT", INSTANCE, &disable).status, 200);
+
+    wait_until("unready followers", || {
+        [first, second].iter().all(|of| !bed[*of].endpoint().is_ready())
+    });
+    assert!(bed[first].status().json["alerts"]["incomplete-view"].is_string());
+    let list = send(&bed, first, "GET", "/nacos/v1/ns/instance/list", &disable[..1]);
+    assert_eq!(list.status, 503);
+    assert_eq!(bed[first].endpoint().read("app"), Ok(None), "configs are still served");
+    subscriber.wait_closed(DEADLINE).expect("the node closes the subscriber");
+    assert_listed(&bed, &[leader], "orders", 0);
+
+    bed.network.heal();
+    bed.wait_healthy(&ALL);
+    assert_listed(&bed, &ALL, "orders", 0);
+    let applied = || bed[leader].status().json["store"]["applied"].as_u64().expect("an index");
+    let before = applied();
+    let own = nacre_client::instance("192.0.2.1", 80, &[]);
+    provider.deregister(&ServiceName::public("orders"), &own).expect("it is still connected");
+    wait_until("the removal of the unused override", || applied() > before);
+}
+
+#[test]
+fn followers_accept_writes_when_they_cannot_reach_the_leader() {
+    let (bed, [leader, first, second]) = Testbed::running(&[]);
+    bed.network.add_rule(Rule::DROP.to(leader));
+    for node in [first, second] {
+        wait_until("a write", || bed[node].endpoint().publish("app", "v2").is_ok());
+    }
+    wait_until("the old leader to step down", || !bed[leader].endpoint().is_leader());
+}
+
+#[test]
+fn a_member_that_refuses_connections_keeps_its_providers_but_not_the_dead_ones_of_others() {
+    let (bed, _) = Testbed::running(&["nacre.naming.unreachable-retention-ms=3600000"]);
+    let provider = provide(&bed, 2, "live");
+    wait_listed(&bed, &ALL, "live", 1);
+    // Some of them are checked by node 2.
+    for port in 1..=20 {
+        let port = port.to_string();
+        let query = [("serviceName", "dead"), ("ip", "192.0.2.2"), ("port", &port)];
+        wait_until("a registration", || send(&bed, 0, "POST", INSTANCE, &query).status == 200);
+    }
+    [Rule::REJECT.to(2), Rule::REJECT.from(2)].into_iter().for_each(|of| bed.network.add_rule(of));
+    wait_redirected(&provider);
+    wait_listed(&bed, &[0, 1], "dead", 0);
+    // With the wait above, longer than a stopped node's instances are retained.
+    throughout(Duration::from_secs(12), || assert_listed(&bed, &ALL, "live", 1));
+    assert!(bed[2].endpoint().is_ready());
+    assert!(provider.query(&ServiceName::public("live"), "", false).is_ok());
+}
