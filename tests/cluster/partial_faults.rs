@@ -29,6 +29,7 @@ fn wait_redirected(client: &Client) {
 fn followers_that_lose_each_other_shed_their_subscribers_and_delete_no_override() {
     let (bed, [leader, first, second]) = Testbed::running(&[
         STABLE_LEADER,
+        "nacre.cluster.state-check-interval-ms=0",
         "nacos.naming.clean.expired-metadata.interval=100",
         "nacos.naming.clean.expired-metadata.expired-time=2000",
     ]);
@@ -60,6 +61,8 @@ fn followers_that_lose_each_other_shed_their_subscribers_and_delete_no_override(
     let own = nacre_client::instance("192.0.2.1", 80, &[]);
     provider.deregister(&ServiceName::public("orders"), &own).expect("it is still connected");
     wait_until("the removal of the unused override", || applied() > before);
+    provider.register(&ServiceName::public("orders"), &own).expect("register");
+    wait_listed(&bed, &ALL, "orders", 1);
 }
 
 #[test]

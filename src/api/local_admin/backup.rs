@@ -6,6 +6,7 @@
 //! they are complete and synced. So a slow or full backup disk does not affect the node, and a
 //! directory with the final name is a complete backup.
 
+use super::staleness;
 use super::wire::{Answered, Out, Refusal, Sink};
 use super::{display, labels};
 use nacre_node::reactor::replica::Replica;
@@ -156,7 +157,12 @@ impl Manifest {
 
     /// The exit code of a command that has written or verified this backup.
     pub fn exit_code(&self) -> u8 {
-        if self.stale.is_some() { STALE } else { 0 }
+        // Offline backups are deliberate, and scripts for older releases expect them to succeed.
+        if self.stale.as_ref().is_some_and(|reason| reason != staleness::STOPPED) {
+            STALE
+        } else {
+            0
+        }
     }
 }
 

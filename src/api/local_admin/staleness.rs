@@ -15,7 +15,7 @@ const FORKED: &str = "the node has forked: the leader's log contradicts its data
 const FOREIGN: &str = "another cluster has replaced the node's peers";
 const BEHIND: &str = "the node was behind the cluster";
 const UNCONFIRMED: &str = "no quorum confirmed that the node was up to date";
-const STOPPED: &str = "the node was stopped, so it may be behind the other members";
+pub const STOPPED: &str = "the node was stopped, so it may be behind the other members";
 
 /// For a running node. A node notices a partition only after a timeout, so its readiness cannot
 /// prove that it is current; a read index round does. Call it before the state is copied.
