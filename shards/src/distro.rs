@@ -191,8 +191,8 @@ pub struct Reachability {
     pub conditions: Conditions,
     /// The members whose instances do not arrive.
     pub unreachable: Vec<Route>,
-    /// A quorum may be running that does not learn of the heartbeats that this node receives.
-    pub rejects_heartbeats: bool,
+    /// Nodes with a complete view receive the heartbeats of all live HTTP clients from now on.
+    pub is_excluded: bool,
     /// Many clients of a departed node are returning, and others may be waiting behind them.
     pub awaits_clients: bool,
     /// This node must not propose to delete the settings of absent instances and services.

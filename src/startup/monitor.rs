@@ -229,6 +229,7 @@ impl Monitor {
         shared.members.set_alert("members-not-ready", (!unready.is_empty()).then(message));
         shared.members.set_health(ClusterHealth {
             has_quorum,
+            hides_heartbeats: assessment.hides_heartbeats(),
             is_behind,
             is_forked,
             foreign_members: foreign.len() as u64,

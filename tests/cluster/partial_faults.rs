@@ -88,6 +88,9 @@ fn a_member_that_refuses_connections_keeps_its_providers_but_not_the_dead_ones_o
     }
     [Rule::REJECT.to(2), Rule::REJECT.from(2)].into_iter().for_each(|of| bed.network.add_rule(of));
     wait_redirected(&provider);
+    let beat = [("serviceName", "dead"), ("ip", "192.0.2.2"), ("port", "1")];
+    let response = send(&bed, 2, "PUT", "/nacos/v1/ns/instance/beat", &beat);
+    assert!(response.status == 503 && response.text().contains("no quorum"), "{response:?}");
     wait_listed(&bed, &[0, 1], "dead", 0);
     // With the wait above, longer than a stopped node's instances are retained.
     throughout(Duration::from_secs(12), || assert_listed(&bed, &ALL, "live", 1));

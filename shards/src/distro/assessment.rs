@@ -107,7 +107,7 @@ pub struct Assessment {
     pub unreachable: Vec<u64>,
     /// The voters with complete lists, if this node must send its clients to them.
     pub replacements: Vec<u64>,
-    /// The nodes that must not own health checks, because others have a better view.
+    /// The nodes that must not own health checks: they are starting, or others have a better view.
     pub excluded: Vec<u64>,
     /// On the leader: a voter with links to more members.
     pub better_leader: Option<u64>,
@@ -195,6 +195,15 @@ impl Inputs<'_> {
         (most > links).then_some(node)
     }
 
+    fn excluded(&self, is_incomplete: bool, is_complete: bool) -> Vec<u64> {
+        let has_complete = is_complete || self.voters.iter().any(|of| of.reports(Lists::Complete));
+        // A starting voter counts as idle, so it must not own the instances of HTTP clients.
+        let mut excluded =
+            self.nodes(|of| of.is_starting() || has_complete && of.reports(Lists::Incomplete));
+        excluded.extend((has_complete && is_incomplete).then_some(self.node));
+        excluded
+    }
+
     fn links(&self) -> u16 {
         let reaches_back = |report: &Report| report.reaches.contains(&self.node);
         let responses = self.voters.iter().filter_map(|voter| voter.response);
@@ -203,6 +212,11 @@ impl Inputs<'_> {
 }
 
 impl Assessment {
+    /// Whether a quorum may be running that does not learn of the heartbeats that arrive here.
+    pub fn hides_heartbeats(&self) -> bool {
+        self.is_in_minority && self.report.lists == Lists::Isolated
+    }
+
     /// The assessment at `now_ms`. The previous one only tells how long each condition has held.
     pub fn next(&self, now_ms: u64, inputs: &Inputs<'_>) -> Self {
         let presence = |voter: &Voter<'_>| voter.presence(inputs.voters);
@@ -232,9 +246,7 @@ impl Assessment {
             }
             () => Lists::Unknown,
         };
-        let mut excluded = inputs.nodes(|voter| voter.reports(Lists::Incomplete));
-        excluded.extend(is_incomplete.then_some(inputs.node));
-        excluded.retain(|_| lists == Lists::Complete || !complete.is_empty());
+        let excluded = inputs.excluded(is_incomplete, lists == Lists::Complete);
         let is_source =
             |voter: &Voter<'_>| voter.inbound == Inbound::Synced && !voter.is_starting();
         let may_have_quorum = |voter: &Voter<'_>| match voter.response {

@@ -46,7 +46,3 @@ pub const RECONNECT_GRACE_MS: u64 = 15_000;
 
 /// Milliseconds between sweeps for the silent HTTP clients of a departed node.
 pub const SILENT_SWEEP_MS: u64 = 2_000;
-
-/// Consecutive heartbeats of one client that an isolated node rejects. A client that still sends
-/// all of them here has no other node.
-pub const REJECTED_HEARTBEATS_MAX: u8 = 8;

@@ -25,18 +25,10 @@ impl Flags {
     /// that of [`Self::SLOW_REDO`], which applies only to clients with a connection.
     pub const DIRECT: Self = Self::SLOW_REDO;
 
-    /// An HTTP client uses several nodes. It is encoded as the prefix without another flag, which
-    /// older nodes read as no flags.
-    pub const ROAMING: Self = Self(1 << 26);
-
     pub const NONE: Self = Self(0);
 
     pub fn from_version(version: u32) -> Self {
-        match version & !COUNTER {
-            ..PREFIX => Self::NONE,
-            PREFIX => Self::ROAMING,
-            high => Self(high & !PREFIX),
-        }
+        if version >= PREFIX { Self(version & !PREFIX & !COUNTER) } else { Self::NONE }
     }
 
     /// Whether a version has all of these flags.
@@ -81,7 +73,5 @@ mod tests {
             assert!(Flags::RETAINED.are_in(version) && !Flags::SLOW_REDO.are_in(version));
         }
         assert_eq!((Flags::RETAINED | Flags::SLOW_REDO).to_version(7), 0xff00_0007);
-        assert_eq!(Flags::ROAMING.to_version(7), 0xfc00_0007);
-        assert_eq!(Flags::from_version(0xfc00_0007), Flags::ROAMING);
     }
 }

@@ -185,36 +185,24 @@ impl OwnerState {
                 self.set_healthy(now, id, publisher, true);
             }
             let interval_ms = self.log.beat_interval(self.heartbeats.interval_ms(at));
-            return self.acknowledge_beat(interval_ms, self.heartbeats.may_fail_over(at));
+            return Ok(Answer::Beaten { interval_ms });
         }
         // Old clients repeat what they had registered first, whatever came later. So any other
         // registration counts more.
         let repeated = register.map(|(host, beats)| {
             (host, beats, self.first_registration(key, &address.ip, address.port))
         });
-        let taken_over = self.beating_elsewhere(now, key, address);
-        let is_roaming = taken_over.as_ref().is_some_and(|(.., is_roaming)| *is_roaming);
-        let via = if is_roaming { Route::ROAMING } else { via };
-        let taken_over = taken_over.map(|(mut host, beats, registration, _)| {
+        let mut taken_over = self.beating_elsewhere(now, key, address);
+        if let Some((host, ..)) = &mut taken_over {
             // The other node may have missed beats that went to this one.
             host.set_healthy(true);
-            (host, beats, registration)
-        });
+        }
         let Some((host, beats, registration)) = taken_over.or(repeated) else {
             return Ok(Answer::UnknownInstance);
         };
         let interval_ms = self.log.beat_interval(self.times(beats).interval);
         self.register(now, key, (host, beats), registration, via)?;
-        self.acknowledge_beat(interval_ms, is_roaming)
-    }
-
-    /// The beat has been recorded either way. After an error, SDKs repeat it on their next server,
-    /// so it also reaches the quorum.
-    fn acknowledge_beat(&self, interval_ms: u32, may_fail_over: bool) -> Outcome {
-        match may_fail_over && self.retention.reachability.rejects_heartbeats {
-            true => Err(Refused::busy("This node has no quorum; send heartbeats to another one.")),
-            false => Ok(Answer::Beaten { interval_ms }),
-        }
+        Ok(Answer::Beaten { interval_ms })
     }
 
     fn open_detail(&mut self, key: &ServiceKey, address: &Place) -> Outcome {

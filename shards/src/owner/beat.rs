@@ -7,7 +7,6 @@
 use crate::containers::index::Index;
 use crate::containers::slab::Slab;
 use crate::distro::Route;
-use crate::distro::limits::REJECTED_HEARTBEATS_MAX;
 use crate::distro::registration::Registration;
 use crate::distro::retention::{Cause, Retained};
 use crate::key::ClientKey;
@@ -21,8 +20,8 @@ use ahash::RandomState;
 /// for beats. Nacos checks every 5 s.
 const ROUND_MS: u64 = 256;
 
-/// When a silent instance is checked again while health checks are switched off: the period of
-/// Nacos.
+/// The longest time until a silent instance is checked again while missing beats have no
+/// consequence: the period of Nacos.
 const LATER_MS: u64 = 5_000;
 
 /// The time limits of one instance, ms.
@@ -86,8 +85,6 @@ struct Record {
     tick: Tick,
     /// The nodes to which its client has sent requests.
     route: Route,
-    /// Beats that have arrived here without a gap.
-    streak: u8,
     healthy: bool,
 }
 
@@ -163,7 +160,6 @@ impl HeartbeatTable {
             registered,
             tick: NO_TICK,
             route: Route::NONE,
-            streak: 0,
             healthy,
         });
         self.index.insert(&(service, ip, port), at);
@@ -233,9 +229,6 @@ impl HeartbeatTable {
     /// Records a beat. Returns true if the instance was unhealthy.
     pub fn beat(&mut self, at: u32, now_ms: u64, wheel: &mut Wheel) -> bool {
         let record = &mut self.records[at];
-        let has_gap =
-            now_ms.saturating_sub(record.last_ms) > u64::from(record.times.interval) * 3 / 2;
-        record.streak = if has_gap { 0 } else { record.streak.saturating_add(1) };
         record.last_ms = now_ms;
         if std::mem::replace(&mut record.healthy, true) {
             return false;
@@ -253,12 +246,6 @@ impl HeartbeatTable {
 
     pub fn route(&self, at: u32) -> Route {
         self.records[at].route
-    }
-
-    /// Whether its client uses several nodes, and may still reach another one.
-    pub fn may_fail_over(&self, at: u32) -> bool {
-        let record = &self.records[at];
-        record.route == Route::ROAMING && record.streak < REJECTED_HEARTBEATS_MAX
     }
 
     /// The facts that decide whether its missing beats have a consequence. A client that has only
@@ -296,7 +283,8 @@ impl HeartbeatTable {
     /// A timer entry expired while missing beats must have no consequence.
     pub fn look_later(&mut self, at: u32, tick: Tick, now_ms: u64, wheel: &mut Wheel) {
         if let Some(record) = self.records.get_mut(at).filter(|record| record.tick == tick) {
-            record.tick = wheel.insert(now_ms + LATER_MS, Timer::Heartbeat(at));
+            let later_ms = u64::from(record.times.interval).clamp(1_000, LATER_MS);
+            record.tick = wheel.insert(now_ms + later_ms, Timer::Heartbeat(at));
         }
     }
 

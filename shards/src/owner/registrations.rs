@@ -75,36 +75,31 @@ impl OwnerState {
 
     /// An instance that lives by heartbeats and was last judged by another node, and the
     /// registration with which this one takes it over. Its client need not register again: old Java
-    /// clients do so with what they had sent first, whatever came later. The last value is whether
-    /// the client uses several nodes.
+    /// clients do so with what they had sent first, whatever came later.
     pub(super) fn beating_elsewhere(
         &self,
         now: Now,
         key: &ServiceKey,
         address: &Place,
-    ) -> Option<(Host, Beats, Registration, bool)> {
+    ) -> Option<(Host, Beats, Registration)> {
         self.distro.as_ref()?;
         let service = self.services.look(self.services.find(key)?)?;
         let there = registrations(service, &address.ip, address.port);
         let there = there.filter(|(_, client, _)| matches!(client, ClientKey::Remote { .. }));
-        let (of, client, host) = there.max_by_key(|(of, ..)| *of)?;
-        let (version, _) = service.publishers.versioned(client)?;
+        let (of, _, host) = there.max_by_key(|(of, ..)| *of)?;
         let (ip, port) = (&address.ip, address.port);
         let registration = match of {
             // Just later than what it repeats, and earlier than what the client registers next.
             Some(of) => self.registration_at(of.at_ms() + 1, key, ip, port),
             None => self.registration(now, key, ip, port),
         };
-        Some((host.clone().published(), host.beats(), registration, Flags::ROAMING.are_in(version)))
+        Some((host.clone().published(), host.beats(), registration))
     }
 
-    /// Replicates which nodes a client uses. They need that if this node becomes unreachable.
+    /// Replicates whether a client uses only this node, in case this node becomes unreachable.
     pub(super) fn publish_route(&mut self, id: ServiceId, at: u32) {
-        let flags = match self.heartbeats.route(at) {
-            Route::DIRECT => Flags::DIRECT,
-            Route::ROAMING => Flags::ROAMING,
-            _ => Flags::NONE,
-        };
+        let is_direct = self.heartbeats.route(at) == Route::DIRECT;
+        let flags = if is_direct { Flags::DIRECT } else { Flags::NONE };
         if self.distro.is_some() {
             self.set_flags(id, self.heartbeats.publisher(at), flags);
         }

@@ -145,9 +145,11 @@ impl OwnerState {
 
     /// Whether the missing heartbeats of a local HTTP client must have no consequence yet.
     pub(super) fn retains_silent(&self, at: u32, lived_ms: u64) -> bool {
-        let Reachability { unreachable, conditions, .. } = &self.retention.reachability;
+        let Reachability { unreachable, conditions, is_excluded, .. } =
+            &self.retention.reachability;
         let retained = self.heartbeats.retained(at, unreachable, lived_ms);
-        retained.is_some_and(|retained| !retained.has_expired(*conditions))
+        // Otherwise the complete nodes would keep listing its dead clients.
+        !is_excluded && retained.is_some_and(|retained| !retained.has_expired(*conditions))
     }
 
     /// Removes the publications of redirected clients that have not registered again in time.
@@ -352,7 +354,7 @@ impl OwnerState {
     }
 }
 
-fn is_slow_sdk(client: ClientKey, version: u32) -> bool {
+pub(super) fn is_slow_sdk(client: ClientKey, version: u32) -> bool {
     !client.beats() && Flags::SLOW_REDO.are_in(version)
 }
 

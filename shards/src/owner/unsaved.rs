@@ -12,6 +12,7 @@ use crate::naming::host::Publication;
 use crate::naming::services::Service;
 use crate::naming::version::Flags;
 use crate::owner::OwnerState;
+use crate::owner::retention::is_slow_sdk;
 use std::collections::{HashMap, HashSet, VecDeque};
 
 /// Publications that changed since they were last saved, oldest first.
@@ -82,8 +83,7 @@ fn put(
     version: u32,
     publication: &Publication,
 ) -> Vec<u8> {
-    let is_slow = Flags::SLOW_REDO.are_in(version);
-    let version = if is_slow { Flags::SLOW_REDO.to_version(0) } else { 0 };
+    let version = if is_slow_sdk(client, version) { Flags::SLOW_REDO.to_version(0) } else { 0 };
     item::put(service, origin(client), version, publication)
 }
 

@@ -204,6 +204,12 @@ pub(super) async fn beat(api: &Api, input: &Input<'_>) -> Outcome {
         }
     };
     let answer = api.ask(Call::Beat { name, address, instance }).await?;
+    // The heartbeat has been recorded. After an error an SDK repeats it on its next server, so that
+    // it also reaches the quorum.
+    let is_hidden = || api.facts.members.health().is_some_and(|health| health.hides_heartbeats);
+    if matches!(answer, Answer::Beaten { .. }) && is_sdk(input.agent) && is_hidden() {
+        return Err(Refused::busy("this node has no quorum; use another node"));
+    }
     Ok(beaten(api, &answer))
 }
 

@@ -28,7 +28,7 @@ pub enum Outcome {
     Pending,
     /// Also if the node belongs to another cluster.
     Responded(Box<Hello>),
-    /// The host refused or closed the connection: no node is running there, or a firewall rejects it.
+    /// The connection was refused or closed: no node is running there, or a firewall rejects it.
     Down,
     /// The host name does not resolve, as that of a deleted pod.
     Unresolved,

@@ -38,6 +38,8 @@ pub enum Standing {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ClusterHealth {
     pub has_quorum: bool,
+    /// A quorum may be running that does not learn of the heartbeats that this node receives.
+    pub hides_heartbeats: bool,
     pub is_behind: bool,
     /// The leader's log contradicts entries that this node has applied.
     pub is_forked: bool,

@@ -3,7 +3,7 @@
 
 use super::job::JobKind;
 use super::{Act, Peers};
-use crate::distro::assessment::{Assessment, Inbound, Lists};
+use crate::distro::assessment::{Assessment, Inbound};
 use crate::distro::limits::LINKS_DOWN_REPORT_MS;
 use crate::distro::link::LinkRequest;
 use crate::distro::retention::{Conditions, Visibility};
@@ -60,7 +60,7 @@ impl Peers {
             has_started: !self.is_starting,
             conditions: Conditions { visibility, retention_ms: self.retention_ms },
             unreachable: assessment.unreachable.iter().map(|node| Route::via(*node)).collect(),
-            rejects_heartbeats: assessment.report.lists == Lists::Isolated,
+            is_excluded: assessment.excluded.contains(&self.own),
             awaits_clients,
             blocks_cleanup: !assessment.may_clean_up || awaits_clients,
         };

@@ -1,6 +1,5 @@
 use super::*;
-use crate::distro::limits::REJECTED_HEARTBEATS_MAX;
-use crate::distro::{Members, Part, Reachability};
+use crate::distro::{Members, Part};
 use crate::key::{Map, Owner};
 use crate::limits::UNSAVED_CHANGES_MIN;
 use crate::message::CoreRequest;
@@ -283,25 +282,6 @@ fn silent_http_clients_of_a_departed_node_expire_unless_they_used_only_that_node
         reply(&mut there, Request::Forget { peer: PEER, from: 0, part });
         assert_eq!(HashSet::<i32>::from_iter(ports(&there, 1)), HashSet::from_iter(expected));
     }
-}
-
-#[test]
-fn an_isolated_node_rejects_heartbeats_until_the_client_has_no_other_node() {
-    let (mut here, mut there) = (node(), node());
-    register_over_http(&mut here, 80, Route::via(7));
-    register_over_http(&mut here, 81, Route::ROAMING);
-    take(&mut there, changes(&mut here));
-    let isolated = Reachability { rejects_heartbeats: true, ..Reachability::default() };
-    reply(&mut there, Request::Reachability(isolated));
-    let mut is_rejected = |port: i32, tick_ms: u64| {
-        let address = Place { ip: "10.0.0.1".into(), port, cluster: "".into() };
-        let beat = CheckedCall::Beat { service: service(1), address, register: None };
-        matches!(there.open(now(tick_ms), beat), Answer::Refused(_))
-    };
-    assert!(!is_rejected(80, 0));
-    let rejected = (0..20).filter(|beat| is_rejected(81, beat * 5_000)).count();
-    assert_eq!(rejected, usize::from(REJECTED_HEARTBEATS_MAX));
-    assert!(is_rejected(81, 105_000), "it has used another node in between");
 }
 
 /// The items of all pages of a snapshot or of the unsaved changes.

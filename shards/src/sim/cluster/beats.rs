@@ -24,7 +24,7 @@ const CLUSTERS: [&str; 10] = ["DEFAULT", "c1", "c2", "c3", "c4", "c5", "c6", "c7
 pub struct Beater {
     pub service: ServiceKey,
     pub instance: Instance,
-    /// The host to which it sends its calls while that serves.
+    /// The host to which it sends its calls until one fails, as the Python SDK does.
     pub prefers: Option<usize>,
     /// Whether it wants to be registered, and whether it is, as it was told.
     pub is_wanted: bool,
@@ -136,7 +136,8 @@ impl World {
         let late_ms = if is_beat { self.random.between(0, late_ms) } else { 0 };
         self.note(|_| format!("beater {beater} asks node {host} in {late_ms} ms: {call:?}"));
         self.summary.beats += 1;
-        self.beaters[beater].attempt = (host, 0);
+        let of = &mut self.beaters[beater];
+        (of.attempt, of.prefers) = ((host, 0), of.prefers.and(Some(host)));
         let Some(node) = &self.hosts[host].node else { return };
         let at = Life { host, incarnation: node.run.incarnation };
         self.clock.at(now_ms + late_ms, Event::Call { at, beater, number, call });
@@ -150,6 +151,7 @@ impl World {
             of.attempt.1 += 1;
             let host = (of.attempt.0 + of.attempt.1) % self.hosts.len();
             if let Some(node) = self.hosts[host].node.as_ref().filter(|node| node.serves()) {
+                of.prefers = of.prefers.and(Some(host));
                 let (at, number) = (Life { host, incarnation: node.run.incarnation }, of.call);
                 return self
                     .clock

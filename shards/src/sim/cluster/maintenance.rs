@@ -19,8 +19,9 @@ const RESTART_MS: u64 = 8_000;
 /// Disruptions of one run.
 const STEPS: usize = 3;
 
-/// Longest partition, ms: less than the retention time.
-const PARTITION_MS_MAX: u64 = 170_000;
+/// Longest partition, ms. Retention counts from the last contact, which for a Python client can be
+/// two attempts to register before the partition began.
+const PARTITION_MS_MAX: u64 = 110_000;
 
 impl World {
     /// Runs all phases.

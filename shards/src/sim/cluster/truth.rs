@@ -81,7 +81,7 @@ impl Truth {
         }
     }
 
-    /// A node shows a list. `is_calm`: no list may be emptied.
+    /// A node shows a list. `is_calm`: it must not lack live instances.
     pub fn judge(
         &mut self,
         (host, line): (usize, Line),
@@ -101,7 +101,7 @@ impl Truth {
         }
         let is_wanted = |text: &&String| fates.get(*text).is_some_and(|fate| !fate.is_over);
         let mut lost = before.difference(&list.hosts).chain(&list.unhealthy);
-        if let Some(text) = lost.find(is_wanted).filter(|_| self.is_strict) {
+        if let Some(text) = lost.find(is_wanted).filter(|_| self.is_strict && is_calm) {
             return Err(format!("node {host} has lost the live {text} of {service:?}: {list:?}"));
         }
         for text in &list.hosts {

@@ -3,7 +3,7 @@
 use crate::distro::peers::{Act, Instances};
 use crate::distro::{Part, Reply};
 use crate::key::{ConnKey, Core, ServiceKey};
-use crate::message::answer::Answer;
+use crate::message::answer::{Answer, Refused};
 use crate::message::call::Call;
 use crate::message::effect::Effect;
 use crate::settings::PlantedBug;
@@ -261,7 +261,12 @@ impl World {
         let service = self.services.iter().find(|name| name.grouped() == list.grouped);
         let Some(service) = service else { return Ok(()) };
         self.summary.lists += 1;
-        let (now_ms, is_calm) = (self.clock.now_ms, self.faults.is_calm);
+        // The server sheds the subscribers of a node that is not ready.
+        let is_ready = self.hosts[at.host]
+            .node
+            .as_ref()
+            .is_some_and(|of| of.assessment.replacements.is_empty());
+        let (now_ms, is_calm) = (self.clock.now_ms, self.faults.is_calm && is_ready);
         let line = (at.incarnation, conn);
         self.truth.judge((at.host, line), service, &list, now_ms, is_calm)
     }
@@ -302,6 +307,11 @@ impl World {
         let Some(node) = &mut self.hosts[at.host].node else { return };
         let tick_ms = node.tick_ms(now_ms);
         match (node.asked.remove(&ticket), answer) {
+            (Some(Asked::Beater(beater, number)), Answer::Beaten { .. })
+                if node.assessment.hides_heartbeats() =>
+            {
+                self.beaten(beater, number, &Answer::Refused(Refused::busy("no quorum")));
+            }
             (Some(Asked::Beater(beater, number)), answer) => self.beaten(beater, number, &answer),
             (Some(Asked::Job { job, core, .. }), Answer::Distro(reply)) => {
                 node.peers.replied(tick_ms, job, core, *reply);

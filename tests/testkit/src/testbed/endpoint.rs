@@ -6,6 +6,7 @@ use std::time::Duration;
 
 /// HTTP port of all nodes. Each node has its own loopback address.
 pub const HTTP_PORT: u16 = 10_848;
+const SDK_AGENT: &str = "Nacos-Java-Client:v1.4.8";
 const GRPC_PORT: u16 = HTTP_PORT + 1_000;
 /// Longer than the server's own timeout of a small write.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -52,9 +53,10 @@ impl Endpoint {
         send(&self.client.request("POST", path).headers(headers).body(body)).map(parts)
     }
 
-    /// Sends a request without a body. Returns the body of a response with status 200.
+    /// Sends a request without a body, as an SDK. Returns the body of a response with status 200.
     pub fn send_ok(&self, method: &str, path: &str) -> Result<String, String> {
-        match parts(send(&self.client.request(method, path))?) {
+        let request = self.client.request(method, path).header("User-Agent", SDK_AGENT);
+        match parts(send(&request)?) {
             (200, body) => Ok(body),
             (status, body) => Err(format!("HTTP {status}: {body}")),
         }
