@@ -5,6 +5,7 @@ use crate::startup::cluster::Node;
 use crate::startup::data_key::DataKey;
 use crate::startup::join::{self, unless_stopped};
 use crate::startup::remembered::Remembered;
+use nacre_api::local_admin::reset;
 use nacre_api::local_admin::{outside, restore};
 use nacre_auth::Policy;
 use nacre_node::reactor::replica::{Durable, Replica};
@@ -53,12 +54,16 @@ pub struct Stores {
 /// Call it before anything is written to the data directory, so that the restore can be repeated.
 ///
 /// # Errors
-/// A restore was interrupted.
+/// A restore or a reset was interrupted.
 pub fn check_restore(settings: &Settings) -> Result<(), Failure> {
+    let data = settings.data.display();
+    if reset::is_interrupted(&settings.data) {
+        let message = format!("a reset of {data} was interrupted; run `nacre cluster reset` again");
+        return Err(Failure::new(exit::DATA, message));
+    }
     if !restore::is_interrupted(&settings.data) {
         return Ok(());
     }
-    let data = settings.data.display();
     let message = format!(
         "a restore into {data} was interrupted; run `nacre restore` again, or delete raft.new to \
          start empty"

@@ -179,6 +179,10 @@ fn a_node_that_is_encrypted_by_a_flag_stays_encrypted_after_a_restore_or_reset()
     service.begin();
     tool(&folder, &["inspect", "configs"]).says(0, "db");
     tool(&folder, &["cluster", "reset"]).says(0, "previous data");
+    // As a reset leaves it when it is interrupted between its renames.
+    std::fs::rename(folder.join("raft"), folder.join("raft.reset")).expect("rename");
+    tool(&folder, &["cluster", "reset"]).fine();
+    assert!(folder.join("raft/data.key").exists());
     tool(&folder, &["restore", "--replace", backup]).says(0, "encryption at rest: on");
     assert_eq!(shown(&folder, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
     server.start_again();

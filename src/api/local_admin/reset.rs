@@ -20,6 +20,14 @@ const STATE: [&str; 6] =
 /// Prefix of the directories with data that was set aside.
 pub const REPLACED: &str = "replaced-";
 
+/// The empty store of an encrypted node, until the old one has been set aside.
+const NEXT: &str = "raft.reset";
+
+/// Whether the reset of an encrypted node was interrupted. A node started there would have no key.
+pub fn is_interrupted(data: &Path) -> bool {
+    data.join(NEXT).exists() && !data.join(FOLDER).exists()
+}
+
 /// Resets the data directory, whose lock the caller holds. Returns a report for the operator.
 ///
 /// # Errors
@@ -29,11 +37,16 @@ pub fn reset(data: &Path, configured: Option<&Kms>, now_ms: u64) -> Result<Strin
     let failed = |error: io::Error| Refusal::unseen(format!("failed to reset {shown}: {error}"));
     let kms = key_service(data, configured).map_err(failed)?;
     let vault = kms.as_ref().map(Vault::create).transpose().map_err(failed)?;
+    // The new key is written first, so that no interruption leaves a node that starts unencrypted.
+    let next = data.join(NEXT);
+    if let Some(vault) = &vault {
+        Folder::new(&next).and_then(|_| vault.envelope.write(&next)).map_err(failed)?;
+    }
     // The draft of an interrupted restore would prevent the start.
     let previous = set_aside(data, &[DRAFT], now_ms).map_err(failed)?;
-    if let Some(vault) = vault {
-        let folder = data.join(FOLDER);
-        Folder::new(&folder).and_then(|_| vault.envelope.write(&folder)).map_err(failed)?;
+    if next.exists() {
+        fs::rename(next, data.join(FOLDER)).map_err(failed)?;
+        File::open(data).and_then(|directory| directory.sync_all()).map_err(failed)?;
     }
     Ok(format!(
         "{shown}: reset; start the node with the member list to join a cluster\n{}",
@@ -47,8 +60,8 @@ pub(super) fn key_service(data: &Path, configured: Option<&Kms>) -> io::Result<O
     if configured.is_some() {
         return Ok(configured.cloned());
     }
-    // Only the draft has a key after a restore that was interrupted between its renames.
-    for store in [FOLDER, DRAFT] {
+    // Only the new store has a key after an interruption between the renames.
+    for store in [FOLDER, DRAFT, NEXT] {
         if let Some(envelope) = Envelope::read(&data.join(store))? {
             return Ok(Some(Kms::new(envelope.kms)));
         }
