@@ -31,6 +31,7 @@ pub struct Reason {
 }
 
 pub const NOT_READY: Reason = Reason { code: 14, text: "the server has just started" };
+pub const INCOMPLETE: Reason = Reason { code: 14, text: "the instance lists are incomplete" };
 pub const PROHIBITED: Reason = Reason { code: 18, text: "client address is not allowed" };
 pub const NOT_SERVED: Reason = Reason { code: 18, text: "namespace is not served over DNS" };
 pub const SEVERAL: Reason = Reason { code: 0, text: "several services map to this name" };

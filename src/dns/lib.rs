@@ -22,6 +22,7 @@ use limits::{DATAGRAM_BYTES_MAX, PLAIN_BYTES_MAX, REFUSED_A_SECOND_MAX, WAITING_
 use message::{Code, Unreadable, WANTS_RECURSION};
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::counter::Counter;
+use nacre_node::telemetry::health::Readiness;
 use nacre_node::telemetry::metrics::Core as Metrics;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::clock::redo::Redo;
@@ -91,6 +92,7 @@ pub struct Dns {
     known: Rc<Known>,
     epoch: Epoch,
     redo: Redo,
+    readiness: Readiness,
     metrics: Metrics,
     /// What random numbers are made of: a secret, and how many there were.
     secret: RandomState,
@@ -114,12 +116,19 @@ impl Dns {
             settings,
             epoch,
             redo,
+            readiness: Readiness::default(),
             metrics,
             secret: RandomState::new(),
             drawn: Cell::default(),
             waiting: Cell::default(),
             refused: Cell::default(),
         }
+    }
+
+    /// Responds with SERVFAIL while this node's instance lists are incomplete.
+    #[must_use]
+    pub fn with_readiness(self, readiness: Readiness) -> Self {
+        Self { readiness, ..self }
     }
 
     /// A number that others cannot guess from those before.

@@ -3,6 +3,7 @@
 use super::answer_writer::{KIND_A, KIND_AAAA, KIND_NS, KIND_SOA};
 use super::limits::{NAMES_MAX, REFUSED_A_SECOND_MAX};
 use super::*;
+use nacre_node::telemetry::health::Impairment;
 use nacre_node::telemetry::metrics::{Metrics, Shape};
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::engine::event_fd;
@@ -108,6 +109,15 @@ fn only_listed_namespaces_are_served() {
         }
     })
     .unwrap();
+}
+
+#[test]
+fn a_node_with_incomplete_lists_responds_with_servfail() {
+    let readiness = Readiness::new();
+    readiness.impair(Impairment::IncompleteView, true);
+    let dns = Rc::into_inner(dns(settings()).0).unwrap().with_readiness(readiness);
+    let response = ask(&dns, &query("orders.nacos", KIND_A), "127.0.0.1").unwrap();
+    assert_eq!(outcome(&response), (2, 0));
 }
 
 /// Plays a shard without services, and counts what it is asked.

@@ -1,8 +1,8 @@
 //! Answers about the zone's own names.
 
 use super::answer_writer::{
-    Answer, BUSY, KIND_A, KIND_AAAA, KIND_ANY, KIND_NS, KIND_SOA, KIND_SRV, NOT_READY, NOT_SERVED,
-    Part, Reason, SEVERAL, pointer,
+    Answer, BUSY, INCOMPLETE, KIND_A, KIND_AAAA, KIND_ANY, KIND_NS, KIND_SOA, KIND_SRV, NOT_READY,
+    NOT_SERVED, Part, Reason, SEVERAL, pointer,
 };
 use super::known::State;
 use super::limits::{NEGATIVE_TTL_S, TTL_MAX_S, TTL_MIN_S};
@@ -98,6 +98,9 @@ impl Dns {
                     }
                     return self.refuse(answer, Code::Refused, NOT_SERVED);
                 };
+                if self.readiness.check_lists().is_err() {
+                    return self.refuse(answer, Code::Failed, INCOMPLETE);
+                }
                 let may_be_alias = !service.srv_only && query.kind != KIND_SRV;
                 let flow = self.known.look(&label, |state| match state {
                     State::Asked if !is_last => Break(Step::Wait(label)),

@@ -27,7 +27,7 @@ impl DnsSockets {
         let (core, time) = (&turn.core_state, (shared.epoch, shared.redo.clone()));
         let dns =
             nacre_dns::Dns::new(settings, core.shard_client.clone(), time, core.metrics.clone());
-        self.0.serve(dns.into());
+        self.0.serve(dns.with_readiness(shared.readiness.clone()).into());
     }
 }
 

@@ -31,6 +31,7 @@ use nacre_runtime::executor;
 use nacre_runtime::process::failure::{Failure, exit};
 use nacre_runtime::process::stop::{Phase, Stop};
 use nacre_shards::config::table::Tables;
+use nacre_shards::message::answer::Refused;
 use nacre_transport::http1::server::Server;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -188,6 +189,13 @@ fn look_after(
     .detach();
 }
 
+/// Calls `shed` on this core while the node's instance lists are incomplete.
+fn shed_streams(shared: &Shared, shed: impl Fn(Refused) + 'static) {
+    if shared.settings.cluster.is_some() {
+        executor::spawn(shared.readiness.clone().shed_streams(shed)).detach();
+    }
+}
+
 /// Answers the calls of generated gRPC clients on this core.
 fn offer_typed_api(turn: &Turn, shared: &Shared) {
     let typed = TypedApi {
@@ -206,6 +214,8 @@ fn offer_typed_api(turn: &Turn, shared: &Shared) {
         redo: shared.redo.clone(),
         cores: shared.settings.cores.len() as u16,
     };
+    let feeds = typed.feeds.clone();
+    shed_streams(shared, move |refused| feeds.end_all(&refused));
     turn.core_state.task_calls.add_handler(typed_api::FIRST, Rc::new(typed));
 }
 
@@ -225,8 +235,11 @@ fn offer_xds(turn: &Turn, shared: &Shared, core: usize) {
         domain: &xds.domain,
         metrics: shared.metrics.core(core),
         redo: shared.redo.clone(),
+        readiness: shared.readiness.clone(),
     };
-    turn.core_state.task_calls.add_handler(nacre_xds::FIRST, nacre_xds::Xds::new(parts));
+    let xds = nacre_xds::Xds::new(parts);
+    turn.core_state.task_calls.add_handler(nacre_xds::FIRST, xds.clone());
+    shed_streams(shared, move |_| xds.wake_streams());
 }
 
 /// Starts the tasks that run once for the node: the memory budget, the history for the console's

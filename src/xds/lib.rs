@@ -39,6 +39,7 @@ use nacre_auth::Authenticator;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::reactor::task_calls::{Call, Client, Handler, Inbox, Said};
 use nacre_node::telemetry::counter::Gauge;
+use nacre_node::telemetry::health::Readiness;
 use nacre_node::telemetry::metrics;
 use nacre_runtime::clock::redo::Redo;
 use nacre_runtime::executor::sleep;
@@ -125,6 +126,7 @@ pub struct Parts<'a> {
     pub domain: &'a str,
     pub metrics: metrics::Core,
     pub redo: Redo,
+    pub readiness: Readiness,
 }
 
 /// All streams of one core.
@@ -138,6 +140,7 @@ pub struct Xds {
     anonymous: AnonymousAccess,
     metrics: metrics::Core,
     redo: Redo,
+    readiness: Readiness,
     streams: Cell<u64>,
 }
 
@@ -198,7 +201,7 @@ impl Drop for Open<'_> {
 impl Xds {
     pub fn new(parts: Parts<'_>) -> Rc<Self> {
         let Parts { shard_client, authenticator, tables, cores, domain, .. } = parts;
-        let Parts { anonymous, metrics, redo, .. } = parts;
+        let Parts { anonymous, metrics, redo, readiness, .. } = parts;
         let names = Names::new(domain);
         Rc::new(Self {
             services: Services::new(shard_client.clone(), names.clone()),
@@ -210,8 +213,14 @@ impl Xds {
             anonymous,
             metrics,
             redo,
+            readiness,
             streams: Cell::new(0),
         })
+    }
+
+    /// Makes the streams check whether this node may still serve instances.
+    pub fn wake_streams(&self) {
+        self.services.wake_streams();
     }
 
     fn report(&self) {
@@ -239,6 +248,7 @@ impl Session {
     async fn serve(&mut self, inbox: &mut Inbox, client: &Client) -> Outcome<()> {
         let mut inbox = Some(inbox);
         loop {
+            self.xds.readiness.check_lists()?;
             client.ready().await;
             while let Some(response) = self.respond() {
                 client.push(response).await;

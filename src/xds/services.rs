@@ -66,6 +66,12 @@ impl Services {
         }
     }
 
+    /// Wakes every stream that follows a service.
+    pub fn wake_streams(&self) {
+        let services: Vec<_> = self.followed.borrow().values().filter_map(Weak::upgrade).collect();
+        services.iter().for_each(|service| service.tell());
+    }
+
     /// A service that is followed already.
     pub fn known(&self, key: &ServiceKey) -> Option<Rc<Service>> {
         self.followed.borrow().get(key).and_then(Weak::upgrade)

@@ -26,6 +26,7 @@ pub(super) async fn names(api: &Api, input: &Input<'_>) -> Outcome {
 
 /// The instances of a service of the default group. `valid` is what `healthy` is today.
 pub(super) async fn instances(api: &Api, input: &Input<'_>) -> Outcome {
+    api.facts.readiness.check_lists()?;
     let service = input.required("dom")?.to_owned();
     let name = Name { namespace: input.text("namespaceId"), group: String::new(), service };
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);

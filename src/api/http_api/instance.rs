@@ -9,7 +9,6 @@ use super::input::Input;
 use super::response;
 use super::route::Version;
 use super::{Api, Reply};
-use nacre_node::telemetry::health::Impairment;
 use nacre_proto::code::Code;
 use nacre_proto::json;
 use nacre_proto::naming::Instance;
@@ -100,10 +99,7 @@ pub(super) async fn detail(api: &Api, input: &Input<'_>) -> Outcome {
 /// SDKs do not check readiness, but they try the next server after a 503. Other callers may be
 /// inspecting this very node.
 fn check_complete(api: &Api, input: &Input<'_>) -> Result<(), Refused> {
-    match api.facts.readiness.has(Impairment::IncompleteView) && is_sdk(input.agent) {
-        true => Err(Refused::busy("this node's instance lists are incomplete; use another node")),
-        false => Ok(()),
-    }
+    if is_sdk(input.agent) { api.facts.readiness.check_lists() } else { Ok(()) }
 }
 
 pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {

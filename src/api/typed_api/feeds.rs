@@ -46,6 +46,12 @@ impl Feeds {
         Rc::new(Self { shard_client, followed: RefCell::default() })
     }
 
+    /// Ends the streams of all services with this error.
+    pub fn end_all(&self, refused: &Refused) {
+        let feeds: Vec<_> = self.followed.borrow().values().filter_map(Weak::upgrade).collect();
+        feeds.iter().for_each(|feed| feed.tell(Err(refused.clone())));
+    }
+
     /// # Errors
     /// [`SUBSCRIBED_SERVICES_MAX`] others are followed.
     pub fn follow(self: &Rc<Self>, key: ServiceKey) -> Outcome<Rc<Feed>> {
@@ -210,7 +216,10 @@ mod tests {
             shard_client.answer(ticket, Answer::Refused(Refused::busy("later")));
             executor::yield_now().await;
             assert!(again.newer(0).await.is_err());
-            assert!(!Rc::ptr_eq(&again, &follow(0).expect("another try")));
+            let next = follow(0).expect("another try");
+            assert!(!Rc::ptr_eq(&again, &next));
+            feeds.end_all(&Refused::busy("incomplete"));
+            assert!(next.newer(0).await.is_err());
         });
         run.expect("an executor");
     }

@@ -154,6 +154,7 @@ impl Answered {
                 Ok(RegisterInstanceResponse { lease_ms: *lease_ms }.encode_to_vec().into())
             }
             (Self::Listed, Answer::Instances { view, filter }) => {
+                api.readiness.check_lists()?;
                 Ok(api.lists.message(&view, &filter)?.into())
             }
             (Self::Listed, other) => Err(strange(&other)),
@@ -308,6 +309,7 @@ pub async fn subscribe(caller: &Caller<'_>, message: &[u8], client: &Client) -> 
 
 /// The service of a request to subscribe, its filter, its `after_revision` and its `deltas`.
 fn follow(caller: &Caller<'_>, message: &[u8]) -> Outcome<(Rc<Feed>, Filter, u64, bool)> {
+    caller.api.readiness.check_lists()?;
     let request: SubscribeRequest = read(message)?;
     let filter = filter(&request);
     let key = key_of(&named(request.service)?, true)?;

@@ -1,9 +1,15 @@
 //! Liveness and readiness of this node, in the formats of Nacos' APIs.
 
+use nacre_runtime::executor::sleep;
+use nacre_shards::message::answer::Refused;
 use nacre_transport::http1::StatusCode;
 use nacre_transport::http1::reply::{self, Reply};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
+use std::time::Duration;
+
+/// Interval at which streams of instance lists are ended while the lists are incomplete.
+const SHED_EVERY: Duration = Duration::from_secs(1);
 
 /// The state of the node. Rarely written, read only by health endpoints.
 #[derive(Debug, Clone, Default)]
@@ -68,6 +74,29 @@ impl Readiness {
     /// Whether an impairment concerns the replicated state, and not only the instance lists.
     pub fn has_stale_store(&self) -> bool {
         self.0.impairments.load(Ordering::Acquire) & !(Impairment::IncompleteView as u8) != 0
+    }
+
+    /// For APIs whose clients ignore readiness, but try another server after an error.
+    ///
+    /// # Errors
+    /// Another node has instances that this one lacks.
+    pub fn check_lists(&self) -> Result<(), Refused> {
+        match self.has(Impairment::IncompleteView) {
+            true => {
+                Err(Refused::busy("this node's instance lists are incomplete; use another node"))
+            }
+            false => Ok(()),
+        }
+    }
+
+    /// Calls `shed` periodically while [`Self::check_lists`] fails. Never returns.
+    pub async fn shed_streams(self, shed: impl Fn(Refused)) {
+        loop {
+            sleep(SHED_EVERY).await;
+            if let Err(refused) = self.check_lists() {
+                shed(refused);
+            }
+        }
     }
 
     pub fn get(&self) -> State {

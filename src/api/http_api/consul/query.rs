@@ -160,6 +160,7 @@ async fn respond(request: &Request<'_>, keys: &[ServiceKey], format: Format) -> 
         Some(0) => WAIT_DEFAULT_MS,
         Some(wait_ms) => wait_ms.min(WAIT_MAX_MS),
     };
+    request.api.facts.readiness.check_lists()?;
     let mut response = Response { format, services: Vec::new() };
     for key in keys {
         let (name, clusters, needs) = (instance::name(key), String::new(), Needs::Nothing);
