@@ -280,6 +280,12 @@ impl HeartbeatTable {
         }
     }
 
+    /// The service and key of the instance of an expired timer entry, if it has missed its beats.
+    pub fn overdue(&self, at: u32, tick: Tick, now_ms: u64) -> Option<(ServiceId, ClientKey)> {
+        let record = self.records.get(at).filter(|record| record.tick == tick)?;
+        (Self::deadline(record) <= now_ms).then(|| (record.service, record.name.client()))
+    }
+
     /// A timer entry expired while missing beats must have no consequence.
     pub fn look_later(&mut self, at: u32, tick: Tick, now_ms: u64, wheel: &mut Wheel) {
         if let Some(record) = self.records.get_mut(at).filter(|record| record.tick == tick) {

@@ -59,6 +59,9 @@ impl OwnerState {
                     self.with_checks(now, |checks, means| checks.look(at, tick, means));
                 }
                 Timer::Heartbeat(at) if !judges || self.retains_silent(at, lived_ms) => {
+                    if let Some(overdue) = self.heartbeats.overdue(at, tick, lived_ms) {
+                        changed |= judges && self.disown(now, at, overdue);
+                    }
                     self.heartbeats.look_later(at, tick, lived_ms, &mut self.wheel);
                 }
                 Timer::Heartbeat(at) => {

@@ -287,6 +287,10 @@ impl OwnerState {
 
 /// Appends what the clients of one other node publish for a service, with the names it gave them.
 fn put_of(peer: Peer, service: &Service, items: &mut Items, bytes: &mut usize) {
+    // The receiver may have lost its data, and must not list them with a lower revision.
+    if service.publishers.versions().any(|(client, ..)| client.is_from(peer)) {
+        items.push((service.key.slot() as u16, item::shown(service.revision).into()));
+    }
     for (_, client, _) in service.publishers.from(0) {
         let ClientKey::Remote { peer: of, core, slot, generation } = client else { continue };
         let publication = service.publishers.versioned(client).filter(|_| of == peer);

@@ -137,7 +137,10 @@ impl OwnerState {
         if service.publishers.get(client).is_some() {
             return true;
         }
-        registrations(service, ip, port).all(|(of, ..)| of <= Some(registration))
+        // A copy that no node owns will expire, so it must not keep out an equal instance.
+        let is_copy = |other: ClientKey, of: &Host| other.is_from(Peer::MOVING) && of == host;
+        let mut known = registrations(service, ip, port);
+        known.all(|(at, other, of)| at <= Some(registration) || is_copy(other, of))
     }
 
     /// A client has registered: ends earlier registrations of its address.

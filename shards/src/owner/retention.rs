@@ -152,6 +152,40 @@ impl OwnerState {
         !is_excluded && retained.is_some_and(|retained| !retained.has_expired(*conditions))
     }
 
+    /// On an isolated node, replaces a silent HTTP client by a copy that only this node lists. When
+    /// the partition heals, the client is dead or belongs to another node, and replicating it would
+    /// override either fact. Returns whether it was replaced.
+    pub(super) fn disown(
+        &mut self,
+        now: Now,
+        at: u32,
+        (id, client): (ServiceId, ClientKey),
+    ) -> bool {
+        let is_isolated = self.retention.reachability.conditions.visibility == Visibility::Isolated;
+        let Some(service) = self.services.look(id).filter(|_| is_isolated) else { return false };
+        // In a larger service, the client's next registration would not find the copy.
+        let publication = service.publishers.get(client).cloned();
+        let is_small = service.publishers.len() < REPLACED_SEARCHED_MAX;
+        let Some(publication) = publication.filter(|_| is_small) else { return false };
+        let (key, orphan) = (service.key.clone(), self.add_orphan(now, id));
+        let version = Flags::RETAINED.to_version(1);
+        let is_copied = self.put_version(now, &key, orphan, Box::new(publication), version).is_ok();
+        if is_copied {
+            self.heartbeats.remove(at);
+            self.take(now, id, client, Cause::Node);
+        }
+        is_copied
+    }
+
+    /// A new key for a publication that no node replicates. It expires with the next digests.
+    fn add_orphan(&mut self, now: Now, id: ServiceId) -> ClientKey {
+        let (since_ms, slot) = (self.run_time_ms(now), self.retention.next_sequence());
+        let client = ClientKey::Remote { peer: Peer::MOVING, core: 0, slot, generation: 0 };
+        let moving = Moving { id, client, since_ms, grace_ms: DISTRO_COMPARE_MS };
+        self.retention.expire_at(since_ms + moving.grace_ms, moving);
+        client
+    }
+
     /// Removes the publications of redirected clients that have not registered again in time.
     pub(super) fn expire_retained(&mut self, now: Now) {
         let lived_ms = self.run_time_ms(now);
@@ -280,9 +314,7 @@ impl OwnerState {
         if client.beats() || !may_move || self.retention.has_moved(service, client, publication) {
             return self.lose(now, id, client);
         }
-        let since_ms = self.run_time_ms(now);
-        let slot = self.retention.next_sequence();
-        let orphan = ClientKey::Remote { peer: Peer::MOVING, core: 0, slot, generation: 0 };
+        let orphan = self.add_orphan(now, id);
         let Some((distro, service)) = self.distro.as_mut().zip(self.services.get(id)) else {
             return;
         };
@@ -293,8 +325,6 @@ impl OwnerState {
         self.unsaved.record(&service.key, client);
         distro.note(&service.key, client, version, 0);
         distro.note(&service.key, orphan, 0, retained);
-        let moving = Moving { id, client: orphan, since_ms, grace_ms: DISTRO_COMPARE_MS };
-        self.retention.expire_at(since_ms + moving.grace_ms, moving);
     }
 
     /// Drops a part of what a peer has sent, in the services of some positions.

@@ -1,5 +1,6 @@
 use super::*;
-use crate::distro::{Members, Part};
+use crate::distro::retention::{Conditions, Visibility};
+use crate::distro::{Members, Part, Reachability};
 use crate::key::{Map, Owner};
 use crate::limits::UNSAVED_CHANGES_MIN;
 use crate::message::CoreRequest;
@@ -282,6 +283,25 @@ fn silent_http_clients_of_a_departed_node_expire_unless_they_used_only_that_node
         reply(&mut there, Request::Forget { peer: PEER, from: 0, part });
         assert_eq!(HashSet::<i32>::from_iter(ports(&there, 1)), HashSet::from_iter(expected));
     }
+}
+
+#[test]
+fn an_isolated_node_lists_a_silent_http_client_without_replicating_it() {
+    let (mut isolated, mut quorum) = (node(), node());
+    let conditions = Conditions { visibility: Visibility::Isolated, retention_ms: 0 };
+    let reachability = Reachability { conditions, ..Reachability::default() };
+    reply(&mut isolated, Request::Reachability(reachability));
+    register_over_http(&mut isolated, 80, Route::ROAMING);
+    for ms in (1_000..60_000).step_by(1_000) {
+        isolated.handle_timers(now(ms));
+        isolated.expire_retained(now(ms));
+    }
+    assert_eq!(ports(&isolated, 1), [80]);
+    take(&mut quorum, changes(&mut isolated));
+    assert_eq!(ports(&quorum, 1), [0; 0]);
+    reply(&mut isolated, Request::Reachability(Reachability::default()));
+    isolated.expire_retained(now(63_000));
+    assert_eq!(ports(&isolated, 1), [0; 0]);
 }
 
 /// The items of all pages of a snapshot or of the unsaved changes.
