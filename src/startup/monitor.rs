@@ -163,11 +163,11 @@ impl Monitor {
             && (assessment.has_quorum || readiness.has(Impairment::Behind));
         readiness.impair(Impairment::Behind, self.lag.is_behind() || is_stalled);
         readiness.impair(Impairment::Forked, cluster.status.is_forked);
-        let serves_naming = self.node.shared.tables.modules().local().serves(Module::Naming);
-        let lists_instances = |node: &u64| {
-            cluster.peer(*node).is_some_and(|of| of.view.function_mode.serves(Module::Naming))
-        };
-        let has_replacement = assessment.replacements.iter().any(lists_instances);
+        let mode = self.node.shared.tables.modules().local();
+        let can_replace =
+            |node: &u64| cluster.peer(*node).is_some_and(|of| of.view.function_mode.includes(mode));
+        let (serves_naming, has_replacement) =
+            (mode.serves(Module::Naming), assessment.replacements.iter().any(can_replace));
         readiness.impair(Impairment::IncompleteView, serves_naming && has_replacement);
         if let Some(is_superseded) = cluster.is_superseded() {
             readiness.impair(Impairment::Foreign, is_superseded);

@@ -6,6 +6,7 @@
 
 use super::limits::{
     INCOMPLETE_REPORT_MS, INCOMPLETE_UNREADY_MS, LEADER_TRANSFER_MS, RECONNECT_GRACE_MS,
+    REPLACEMENT_MS,
 };
 use super::retention::Visibility;
 use std::collections::BTreeMap;
@@ -126,6 +127,8 @@ struct Timers {
     was_complete: bool,
     isolated_until_ms: u64,
     better_leader_since_ms: Option<u64>,
+    /// Since when another voter has reported complete lists.
+    replacement_since_ms: Option<u64>,
 }
 
 impl Voter<'_> {
@@ -172,6 +175,18 @@ impl Inputs<'_> {
         self.voters.iter().any(|voter| voter.presence(self.voters) == presence)
     }
 
+    fn any_reports(&self, lists: Lists) -> bool {
+        self.voters.iter().any(|voter| voter.reports(lists))
+    }
+
+    /// Whether a serving voter runs a release that reports nothing. It may reach any member.
+    fn has_older_voter(&self) -> bool {
+        self.voters
+            .iter()
+            .filter_map(|voter| voter.response)
+            .any(|of| of.serves && of.report.is_none())
+    }
+
     fn has_quorum(&self) -> bool {
         let responds = |node| self.voters.iter().any(|of| of.node == node && of.response.is_some());
         self.leader.is_some_and(|leader| leader == self.node || responds(leader))
@@ -195,13 +210,22 @@ impl Inputs<'_> {
         (most > links).then_some(node)
     }
 
-    fn excluded(&self, is_incomplete: bool, is_complete: bool) -> Vec<u64> {
-        let has_complete = is_complete || self.voters.iter().any(|of| of.reports(Lists::Complete));
+    fn excluded(&self, is_complete: bool) -> Vec<u64> {
+        let has_complete = is_complete || self.any_reports(Lists::Complete);
         // A starting voter counts as idle, so it must not own the instances of HTTP clients.
-        let mut excluded =
-            self.nodes(|of| of.is_starting() || has_complete && of.reports(Lists::Incomplete));
-        excluded.extend((has_complete && is_incomplete).then_some(self.node));
-        excluded
+        self.nodes(|of| of.is_starting() || has_complete && of.reports(Lists::Incomplete))
+    }
+
+    /// For a node that is not isolated.
+    fn visibility(&self, has_unreachable: bool) -> Visibility {
+        match has_unreachable {
+            _ if self.any_is(Presence::Missing) || self.any_is(Presence::Syncing) => {
+                Visibility::Incomplete
+            }
+            true if self.has_older_voter() => Visibility::Incomplete,
+            true => Visibility::MemberUnreachable,
+            false => Visibility::Complete,
+        }
     }
 
     fn links(&self) -> u16 {
@@ -232,12 +256,12 @@ impl Assessment {
         let timers = self.timers.next(now_ms, inputs, is_isolated, better_leader.is_some());
         let has_lasted = |since_ms: Option<u64>, ms| since_ms.is_some_and(|at| now_ms >= at + ms);
         // A node that has just started has no clients to lose, so it does not wait.
-        let was_missing_for =
-            |ms| has_lasted(timers.missing_since_ms, if timers.was_complete { ms } else { 0 });
+        let has_held =
+            |since_ms, ms| has_lasted(since_ms, if timers.was_complete { ms } else { 0 });
         let is_recent = |since_ms: &u64| now_ms < since_ms + inputs.retention_ms;
         let unreachable =
             inputs.nodes(|voter| timers.absent_since_ms.get(&voter.node).is_some_and(is_recent));
-        let is_incomplete = was_missing_for(INCOMPLETE_REPORT_MS);
+        let is_incomplete = has_held(timers.missing_since_ms, INCOMPLETE_REPORT_MS);
         let lists = match () {
             () if !is_connected => Lists::Isolated,
             () if is_incomplete => Lists::Incomplete,
@@ -246,29 +270,28 @@ impl Assessment {
             }
             () => Lists::Unknown,
         };
-        let excluded = inputs.excluded(is_incomplete, lists == Lists::Complete);
+        // When a partition heals, one node is complete shortly before the others.
+        let is_replaced = has_held(timers.replacement_since_ms, REPLACEMENT_MS);
+        let mut excluded = inputs.excluded(lists == Lists::Complete);
+        excluded.extend((is_incomplete && is_replaced).then_some(inputs.node));
         let is_source =
             |voter: &Voter<'_>| voter.inbound == Inbound::Synced && !voter.is_starting();
         let may_have_quorum = |voter: &Voter<'_>| match voter.response {
             Some(_) => voter.reports(Lists::Complete),
             None => presence(voter) != Presence::Idle,
         };
-        let is_unready = inputs.serves && was_missing_for(INCOMPLETE_UNREADY_MS);
+        let is_unready = inputs.serves && has_held(timers.missing_since_ms, INCOMPLETE_UNREADY_MS);
         let sources = inputs.nodes(is_source);
         Self {
             has_quorum,
             is_in_minority: !has_quorum && inputs.voters.iter().any(may_have_quorum),
-            visibility: match () {
-                () if is_isolated || now_ms < timers.isolated_until_ms => Visibility::Isolated,
-                () if !missing.is_empty() || inputs.any_is(Presence::Syncing) => {
-                    Visibility::Incomplete
-                }
-                () if !unreachable.is_empty() => Visibility::MemberUnreachable,
-                () => Visibility::Complete,
+            visibility: match is_isolated || now_ms < timers.isolated_until_ms {
+                true => Visibility::Isolated,
+                false => inputs.visibility(!unreachable.is_empty()),
             },
             missing: if is_unready { missing } else { Vec::new() },
             unreachable,
-            replacements: if is_unready { complete } else { Vec::new() },
+            replacements: if is_unready && is_replaced { complete } else { Vec::new() },
             excluded,
             better_leader: better_leader
                 .filter(|_| has_lasted(timers.better_leader_since_ms, LEADER_TRANSFER_MS)),
@@ -312,6 +335,10 @@ impl Timers {
                 true => now_ms + RECONNECT_GRACE_MS,
                 false => self.isolated_until_ms,
             },
+            replacement_since_ms: since(
+                self.replacement_since_ms,
+                inputs.any_reports(Lists::Complete),
+            ),
             better_leader_since_ms: since(self.better_leader_since_ms, has_better_leader),
         }
     }

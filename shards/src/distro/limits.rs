@@ -37,6 +37,9 @@ pub const INCOMPLETE_REPORT_MS: u64 = 3_000;
 /// Milliseconds for which they may be missing before this node is not ready.
 pub const INCOMPLETE_UNREADY_MS: u64 = 10_000;
 
+/// Milliseconds for which another node must have been complete to take over this node's clients.
+pub const REPLACEMENT_MS: u64 = 5_000;
+
 /// Milliseconds for which a voter must have more links than the leader to replace it. With the
 /// timeout of a probe, writes resume within 10 s.
 pub const LEADER_TRANSFER_MS: u64 = 2_000;

@@ -168,6 +168,30 @@ fn the_survivor_of_announced_shutdowns_keeps_its_clients_and_expires_instances()
 }
 
 #[test]
+fn the_first_complete_node_after_a_partition_does_not_replace_the_others_at_once() {
+    let mut cluster = Cluster::new(3);
+    cluster.failing = vec![(2, 1), (1, 0), (0, 2)];
+    cluster.run_for(2 * INCOMPLETE_UNREADY_MS);
+    cluster.failing.pop();
+    cluster.run_for(REPLACEMENT_MS);
+    assert_eq!(cluster.ready(), [true; 3]);
+    cluster.run_for(2 * STEP_MS);
+    assert_eq!(cluster.ready(), [false, false, true]);
+}
+
+#[test]
+fn an_older_voter_may_be_in_contact_with_an_unreachable_one() {
+    let response = Some(Response { serves: true, report: None });
+    let voters = [
+        Voter { node: 1, inbound: Inbound::Synced, response },
+        Voter { node: 2, inbound: Inbound::Disconnected, response: None },
+    ];
+    let (serves, is_healthy, leader) = (true, true, Some(0));
+    let inputs = Inputs { node: 0, serves, is_healthy, leader, voters: &voters, retention_ms: 1 };
+    assert_eq!(Assessment::default().next(0, &inputs).visibility, Visibility::Incomplete);
+}
+
+#[test]
 fn a_node_that_starts_with_a_missing_member_is_unready_immediately() {
     let mut cluster = Cluster::new(3);
     cluster.cut = vec![(2, 1)];
