@@ -75,7 +75,7 @@ fn a_private_resource_is_missing_for_other_users() {
             foreign.apply("offline", "1.0.0"),
             foreign.send("DELETE", "", &[]),
         ];
-        format!("{grpc} {replies:?}")
+        (grpc, replies.map(|reply| (reply.status, reply.text().to_owned())))
     };
     let missing = observe();
     own.release("1.0.0", "secret").data();

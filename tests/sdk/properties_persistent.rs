@@ -44,7 +44,12 @@ pub fn a_service_is_of_one_kind(sdk: &str) {
     assert!(refused.contains("is persistent service"), "{refused}");
     // Java takes a refusal for a fault of the server and reconnects.
     until(sdk, "is back after its refusal", || judge.try_register("payments", &instance).is_ok());
-    let refused = judge.register_persistent("payments", &instance).expect_err("of the other kind");
+    // Its reconnect may begin only now, and then the request does not reach the server.
+    let mut refused = String::new();
+    until(sdk, "has sent the request", || {
+        refused = judge.register_persistent("payments", &instance).expect_err("of the other kind");
+        !refused.contains("Client not connected")
+    });
     // Of an answer over HTTP Go reports only the status.
     let told = refused.contains("is ephemeral service") || refused.ends_with("error code 400");
     assert!(told, "{refused}");
