@@ -328,5 +328,10 @@ async fn take_over(node: &Node) -> Instances {
     }
     node.distro.serve(instances);
     node.me.serves.set(true);
+    // The next assessment decides whether this node is ready.
+    let previous = node.assessment();
+    while Rc::ptr_eq(&previous, &node.assessment()) {
+        sleep(POLL).await;
+    }
     instances
 }
