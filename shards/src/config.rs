@@ -1,6 +1,7 @@
 //! The config module: what a config holds, and the tables from which every core reads.
 
 pub mod capacity;
+pub mod class;
 pub mod details;
 pub mod entry;
 pub mod function_mode;

@@ -1,0 +1,95 @@
+//! The class of a config: whether it is a user's, or belongs to the AI registry.
+
+/// The groups of the AI registry's records and contents.
+pub const AI_RECORD_GROUP: &str = "nacre-ai-record";
+pub const AI_CONTENT_GROUP: &str = "nacre-ai-content";
+
+/// The groups of internal configs, sorted.
+pub const INTERNAL_GROUPS: [&str; 2] = [AI_CONTENT_GROUP, AI_RECORD_GROUP];
+
+/// Prefixes of the groups whose names encode a resource, sorted. They are narrower than those that
+/// Nacos hides, so that a group such as `skill_tree` remains a user's.
+pub const ENCODED_GROUPS: [&str; 6] = [
+    "agentspec__enc.",
+    "agentspec__sha256.",
+    "prompt__enc.",
+    "prompt__sha256.",
+    "skill_enc.",
+    "skill_sha256.",
+];
+
+/// The start of the tag with which Nacos and nacre mark the configs of an agent card.
+const AGENT_TAG: &str = "nacos.internal.config=agent";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ConfigClass {
+    /// An application's config. Only this class has a history, and only it is handled by bulk
+    /// tools.
+    User,
+    /// A record or content of the AI registry. No config API reads or writes it.
+    Internal,
+    /// A published AI resource in Nacos' layout, which gateways read as a config.
+    Projection,
+}
+
+impl ConfigClass {
+    /// Classifies a config by its key alone. The configs of agent cards count as a user's, because
+    /// their keys are not distinctive: prefer [`ConfigClass::new`] where the tags are known.
+    pub fn from_key(group: &str, data_id: &str) -> Self {
+        Self::new(group, data_id, "")
+    }
+
+    /// Classifies a config by its key and its comma-separated tags.
+    pub fn new(group: &str, data_id: &str, tags: &str) -> Self {
+        let is_projection = match group {
+            AI_RECORD_GROUP | AI_CONTENT_GROUP => return Self::Internal,
+            "mcp-server-versions" => data_id.ends_with("-mcp-versions.json"),
+            "mcp-server" => data_id.ends_with("-mcp-server.json"),
+            "mcp-tools" => data_id.ends_with("-mcp-tools.json"),
+            "mcp-resources" => data_id.ends_with("-mcp-resources.json"),
+            "agent" | "agent-version" => tags.split(',').any(|tag| tag.starts_with(AGENT_TAG)),
+            "nacos-ai-prompt" => {
+                data_id.ends_with(".json")
+                    || data_id.starts_with("enc.")
+                    || data_id.starts_with("sha256.")
+            }
+            _ => {
+                ENCODED_GROUPS.iter().any(|prefix| group.starts_with(prefix))
+                    || (data_id == "skill_index.json" && group.starts_with("skill_"))
+                    || (data_id == "agentspec_index.json" && group.starts_with("agentspec__"))
+            }
+        };
+        if is_projection { Self::Projection } else { Self::User }
+    }
+
+    pub fn is_user(self) -> bool {
+        self == Self::User
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ConfigClass::{self, Internal, Projection, User};
+
+    #[test]
+    fn only_the_keys_of_the_registry_are_not_a_users() {
+        for (group, data_id, tags, class) in [
+            ("DEFAULT_GROUP", "app.yaml", "nacos.internal.config=agent", User),
+            ("nacre-ai-record", "mcp.orders.json", "", Internal),
+            ("nacre-ai-content", "anything", "", Internal),
+            ("nacre-ai-records", "mcp.orders.json", "", User),
+            ("mcp-server-versions", "1f-mcp-versions.json", "", Projection),
+            ("mcp-server", "1f-1.0.0-mcp-server.json", "", Projection),
+            ("mcp-server", "application.yaml", "", User),
+            ("agent", "planner", "team,nacos.internal.config=agent", Projection),
+            ("agent-version", "planner-1", "nacos.internal.config=agent-version", Projection),
+            ("agent", "agent.yaml", "team", User),
+            ("nacos-ai-prompt", "greeting.json", "", Projection),
+            ("prompt__enc.61__enc.31", "content.json", "", Projection),
+            ("skill_review", "skill_index.json", "", Projection),
+            ("skill_tree", "own.json", "", User),
+        ] {
+            assert_eq!(ConfigClass::new(group, data_id, tags), class, "{group} {data_id}");
+        }
+    }
+}
