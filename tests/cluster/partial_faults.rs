@@ -49,6 +49,8 @@ fn followers_that_lose_each_other_shed_their_subscribers_and_delete_no_override(
     assert!(bed[first].status().json["alerts"]["incomplete-view"].is_string());
     let list = send(&bed, first, "GET", "/nacos/v1/ns/instance/list", &disable[..1]);
     assert_eq!(list.status, 503);
+    let query = connect(&bed, first).query(&ServiceName::public("orders"), "", false);
+    assert!(query.is_err_and(|error| error.to_string().contains("incomplete")));
     assert_eq!(bed[first].endpoint().read("app"), Ok(None), "configs are still served");
     subscriber.wait_closed(DEADLINE).expect("the node closes the subscriber");
     assert_listed(&bed, &[leader], "orders", 0);

@@ -26,6 +26,8 @@ const WRITE_OUTAGE_MAX: Duration = Duration::from_secs(10);
 /// 10 s after the node has noticed that a link is down.
 const INCOMPLETE_MAX: Duration = Duration::from_secs(13);
 const EXPIRY_DELAY_MAX: Duration = Duration::from_secs(10);
+/// A node that was isolated retains everything for this time after it has reconnected.
+const RECONNECT_DELAY_MAX: Duration = Duration::from_secs(18);
 /// A node has a quorum if it has acknowledged a write this recently.
 const QUORUM_WINDOW: Duration = Duration::from_secs(3);
 /// By then a node has either applied a write or noticed that it lacks a quorum.
@@ -57,6 +59,8 @@ pub struct Observer {
     workload: Workload,
     listeners: Vec<Option<Client>>,
     incomplete_since: Vec<Option<Instant>>,
+    /// The nodes that the fault isolates only until they have reconnected.
+    pub reconnecting: Vec<usize>,
     /// The longest time for which no majority acknowledged writes.
     pub write_outage: Duration,
     /// The first violation of each invariant.
@@ -71,6 +75,7 @@ impl Observer {
             workload: Workload::new(name, servers)?,
             listeners: nodes.iter().map(|_| None).collect(),
             incomplete_since: vec![None; nodes.len()],
+            reconnecting: Vec::new(),
             write_outage: Duration::ZERO,
             violations: Vec::new(),
         })
@@ -182,7 +187,11 @@ impl Observer {
 
     fn check_heartbeats(&mut self, view: &View) {
         let dead = view.list(Service::Dead);
-        let is_due = self.workload.fault_at.elapsed() > DEAD_TIMEOUT + EXPIRY_DELAY_MAX + SLACK;
+        let mut bound = DEAD_TIMEOUT + EXPIRY_DELAY_MAX + SLACK;
+        if self.reconnecting.contains(&self.nodes[view.member]) {
+            bound += RECONNECT_DELAY_MAX;
+        }
+        let is_due = self.workload.fault_at.elapsed() > bound;
         if is_due && !dead.is_empty() {
             let problem = format!("lists the dead HTTP providers {dead:?} as healthy");
             self.report(Invariant::DeadProviders, view.member, &problem);

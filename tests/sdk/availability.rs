@@ -1,7 +1,7 @@
 //! Real SDKs provide single-instance services through rolling restarts, the rebalancing after them
 //! and a partition. No instance may disappear from a list, and no acknowledged write may be lost.
 //!
-//! `NACRE_AVAILABILITY=long` selects the long form (`docs/instance-availability.md`).
+//! `NACRE_AVAILABILITY` selects a longer form (`docs/instance-availability.md`).
 
 use crate::sdk::judge::{Instance, Judge, set};
 use nacre_client::{Client, Profile, ServiceName};
@@ -34,6 +34,8 @@ struct Plan {
     partition: Duration,
     /// Observation after the partition has healed.
     recovery: Duration,
+    /// Threads that compete with the nodes and the clients for each CPU.
+    busy_threads: usize,
 }
 
 impl Plan {
@@ -46,6 +48,15 @@ impl Plan {
                 rebalancing: seconds(60),
                 partition: seconds(120),
                 recovery: seconds(40),
+                busy_threads: 0,
+            },
+            Some("saturated") => Self {
+                providers: [60, 15, 15, 3],
+                restarts: 10,
+                rebalancing: seconds(10),
+                partition: seconds(0),
+                recovery: seconds(0),
+                busy_threads: 4,
             },
             None => Self {
                 providers: [6, 2, 2, 1],
@@ -53,8 +64,9 @@ impl Plan {
                 rebalancing: seconds(0),
                 partition: seconds(8),
                 recovery: seconds(5),
+                busy_threads: 0,
             },
-            Some(other) => panic!("NACRE_AVAILABILITY is {other:?}, expected \"long\""),
+            Some(other) => panic!("NACRE_AVAILABILITY is {other:?}, expected long or saturated"),
         }
     }
 }
@@ -87,6 +99,14 @@ fn no_live_instance_disappears_and_no_write_is_lost() {
         let watchers =
             endpoints.each_ref().map(|of| scope.spawn(|| watch(of, &services, began, &is_over)));
         let writer = scope.spawn(|| write(&endpoints, &is_over));
+        let cpus = thread::available_parallelism().expect("the number of CPUs").get();
+        for _ in 0..plan.busy_threads * cpus {
+            scope.spawn(|| {
+                while !is_over.load(Ordering::Relaxed) {
+                    std::hint::spin_loop();
+                }
+            });
+        }
         disrupt(&mut bed, &plan, began);
         drop(stop);
         let losses = watchers.into_iter().flat_map(|watcher| watcher.join().expect("a watcher"));

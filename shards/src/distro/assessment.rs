@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Inbound {
     Synced,
-    /// All links are open, and a repair is in progress.
+    /// Its links are being opened, or a repair is in progress.
     Syncing,
     /// The control connection is open, but a core link is down or keeps failing.
     Failing,

@@ -1,6 +1,8 @@
 //! The limits of core links and of returning clients. The other limits of replication are in
 //! [`crate::limits`].
 
+use crate::limits::{DISTRO_COMPARE_MS, MEMBER_SILENCE_MS};
+
 /// Bytes of changes that may wait for one link, if its share of
 /// [`FEED_BYTES_MAX`](crate::limits::FEED_BYTES_MAX) is less: two messages. Beyond it the link is
 /// closed, and its successor repairs the slots that differ.
@@ -15,6 +17,9 @@ pub const LINK_HANDSHAKES_MAX: usize = 16;
 
 /// Milliseconds between heartbeats on the control connection, which carries no digests.
 pub const LINK_HEARTBEAT_MS: u64 = 1_000;
+
+/// Milliseconds in which a member opens its links after it has announced them.
+pub const LINKS_OPEN_MS: u64 = 3_000;
 
 /// Milliseconds for which the links of a connected member may be down or failing before that is
 /// reported. Longer than [`SYNC_MS_MAX`](crate::limits::SYNC_MS_MAX), which a repair may take.
@@ -46,6 +51,10 @@ pub const LEADER_TRANSFER_MS: u64 = 2_000;
 
 /// Milliseconds after the return of a quorum in which nothing expires yet.
 pub const RECONNECT_GRACE_MS: u64 = 15_000;
+
+/// Milliseconds in which an HTTP client that has left one node arrives from another. If that node's
+/// link has broken, the view stops being complete within this time.
+pub const HANDOVER_MS: u64 = MEMBER_SILENCE_MS + DISTRO_COMPARE_MS;
 
 /// Milliseconds between sweeps for the silent HTTP clients of a departed node.
 pub const SILENT_SWEEP_MS: u64 = 2_000;

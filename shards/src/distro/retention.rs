@@ -3,7 +3,7 @@
 
 use super::Part;
 use super::control::{Expiry, Stage};
-use super::limits::SILENT_SWEEP_MS;
+use super::limits::{HANDOVER_MS, SILENT_SWEEP_MS};
 use super::returns::Returns;
 use crate::limits::{DISTRO_FORGET_MS, MEMBER_SILENCE_MS, SLOW_REDO_MS};
 
@@ -33,6 +33,8 @@ pub enum Cause {
     SuddenLoss,
     /// It is an HTTP client that can use other nodes, and its heartbeats have stopped.
     Heartbeats { timeout_ms: u64 },
+    /// It is an HTTP client that its node no longer has, so another node may have taken it over.
+    Handover,
 }
 
 /// The facts about one publication.
@@ -72,10 +74,12 @@ pub fn decide(retained: Retained, conditions: Conditions) -> Decision {
         Cause::Departure => DISTRO_FORGET_MS.max(returning_ms),
         Cause::SuddenLoss => DISTRO_FORGET_MS.max(returning_ms) + DISTRO_FORGET_MS,
         Cause::Heartbeats { timeout_ms } => timeout_ms,
+        Cause::Handover => HANDOVER_MS,
     };
     let for_visibility_ms = match (conditions.visibility, cause) {
         // An isolated node rejects heartbeats, so their clients turn to the quorum.
         (Visibility::Complete, _) | (Visibility::MemberUnreachable, Cause::Heartbeats { .. }) => 0,
+        (Visibility::MemberUnreachable, Cause::Handover) => DISTRO_FORGET_MS,
         (Visibility::MemberUnreachable | Visibility::Incomplete, _) => conditions.retention_ms,
         (Visibility::Isolated, _) => u64::MAX,
     };

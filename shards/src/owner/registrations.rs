@@ -6,7 +6,7 @@ use crate::distro::registration::Registration;
 use crate::distro::retention::{self, Retained};
 use crate::distro::{Route, hash_of};
 use crate::key::{ClientKey, Peer, ServiceKey};
-use crate::limits::{DISTRO_FORGET_MS, REPLACED_SEARCHED_MAX};
+use crate::limits::REPLACED_SEARCHED_MAX;
 use crate::message::checked_call::Place;
 use crate::message::event::Cause;
 use crate::naming::host::{Beats, Host, Publication};
@@ -243,8 +243,8 @@ impl OwnerState {
     pub(super) fn end_moves(&mut self, now: Now) {
         let conditions = self.retention.reachability.conditions;
         let has_expired = |since_ms| {
-            let cause = retention::Cause::Heartbeats { timeout_ms: DISTRO_FORGET_MS };
-            Retained::new(cause, now.tick_ms.saturating_sub(since_ms)).has_expired(conditions)
+            let elapsed_ms = now.tick_ms.saturating_sub(since_ms);
+            Retained::new(retention::Cause::Handover, elapsed_ms).has_expired(conditions)
         };
         while let Some(distro) = &mut self.distro
             && let Some((service, client)) = distro.endings.next_due(now.tick_ms, has_expired)

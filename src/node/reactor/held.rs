@@ -17,6 +17,7 @@ use nacre_shards::auth::Denial;
 use nacre_shards::key::ConnKey;
 use nacre_shards::limits::REFUSED_DELAY_MS;
 use nacre_shards::message::Message;
+use nacre_shards::message::body::Body;
 use nacre_shards::message::effect::Effect;
 use nacre_shards::response;
 use std::cell::RefCell;
@@ -105,6 +106,13 @@ impl HeldCalls {
     pub fn barrier_for(&self, kind: Kind, message: &Message<'_>) -> Option<ReadBarrier> {
         let is_read = kind == Kind::ConfigQuery && matches!(message, Message::Call { .. });
         self.0.read_barrier.as_ref().filter(|barrier| is_read && barrier.is_active()).cloned()
+    }
+
+    /// The error response to a query for instances, while this node's lists are incomplete. Unlike
+    /// a subscriber, its client would never receive a correction.
+    pub fn list_rejection(&self, kind: Kind) -> Option<Body> {
+        let barrier = self.0.read_barrier.as_ref().filter(|_| kind == Kind::ServiceQuery)?;
+        Some(response::naming::typed_error(kind, 503, &barrier.check_lists().err()?.text))
     }
 
     /// Keeps an authorized config query until it has passed the barrier. Returns the rejection if

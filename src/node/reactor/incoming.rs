@@ -163,9 +163,11 @@ impl Incoming<'_> {
             }
         }
         let limited = Point::of(kind).map(|point| self.limits.check(point, || self.now.unix_ms));
-        if let Some(Err(over)) = limited {
+        let rejection = limited.and_then(Result::err).map(|over| {
             let text = format!("Tps Flow restricted:{over}");
-            let body = response::naming::typed_error(kind, Code::OverThreshold.number(), &text);
+            response::naming::typed_error(kind, Code::OverThreshold.number(), &text)
+        });
+        if let Some(body) = rejection.or_else(|| self.held.list_rejection(kind)) {
             let delay_ms = REFUSED_DELAY_MS;
             self.effects.push(Effect::Reply { conn: self.conn, stream, body, delay_ms });
             return;

@@ -91,6 +91,14 @@ impl ReadBarrier {
         self.0.is_linearizable || self.0.readiness.has(Impairment::Diverged)
     }
 
+    /// Instance lists have no barrier: they are served unless the node knows that they are wrong.
+    ///
+    /// # Errors
+    /// See [`Readiness::check_lists`].
+    pub fn check_lists(&self) -> Result<(), Refused> {
+        self.0.readiness.check_lists()
+    }
+
     /// Waits until the tables are current.
     ///
     /// # Errors

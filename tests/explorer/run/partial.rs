@@ -6,7 +6,7 @@ use crate::explorer::observer::{FAULT_DURATION, Observer};
 use crate::explorer::registry::service;
 use crate::explorer::violation::Invariant;
 use nacre_testkit::testbed::endpoint::Endpoint;
-use nacre_testkit::testbed::firewall::Rule;
+use nacre_testkit::testbed::firewall::{Age, Rule};
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
@@ -31,6 +31,13 @@ impl Run {
         self.note("  the fault begins");
         faults.iter().try_for_each(|&fault| self.inject(fault))?;
         observer.begin().map_err(|error| Invariant::Availability.violated(error))?;
+        for fault in faults {
+            if let Fault::Blocked(Rule { from, to, age: Some(Age::Established), .. }) = fault
+                && from.is_some() != to.is_some()
+            {
+                observer.reconnecting.extend(from.or(*to));
+            }
+        }
         let is_total =
             |fault: &_| matches!(fault, Fault::Blocked(Rule { from: None, to: None, .. }));
         let began = Instant::now();

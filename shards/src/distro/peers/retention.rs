@@ -4,7 +4,7 @@
 use super::job::JobKind;
 use super::{Act, Peers};
 use crate::distro::assessment::{Assessment, Inbound};
-use crate::distro::limits::LINKS_DOWN_REPORT_MS;
+use crate::distro::limits::{LINKS_DOWN_REPORT_MS, LINKS_OPEN_MS};
 use crate::distro::link::LinkRequest;
 use crate::distro::retention::{Conditions, Visibility};
 use crate::distro::{Part, Reachability, Request, Route};
@@ -40,8 +40,11 @@ impl Peers {
             return if is_stopped { Inbound::ShutDown } else { Inbound::Disconnected };
         };
         let is_overdue = |since_ms| self.ticked_ms >= since_ms + LINKS_DOWN_REPORT_MS;
+        let is_opening =
+            sender.links_since_ms.is_some_and(|at| self.ticked_ms < at + LINKS_OPEN_MS);
         match sender.is_in_contact(self.ticked_ms) {
             _ if self.has_bug(PlantedBug::BrokenLinkIsIgnored) => Inbound::Synced,
+            _ if sender.lacks_links() && is_opening => Inbound::Syncing,
             _ if sender.lacks_links() => Inbound::Failing,
             true => Inbound::Synced,
             false if sender.links_down_ms.is_some_and(is_overdue) => Inbound::Failing,

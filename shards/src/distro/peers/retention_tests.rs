@@ -205,6 +205,15 @@ fn nothing_expires_while_a_core_link_of_the_only_other_voter_is_down() {
 }
 
 #[test]
+fn links_that_were_just_announced_are_not_failing_yet() {
+    let mut node = Node::serving();
+    node.link(&[0]);
+    assert_eq!(node.peers.inbound(2, None), Inbound::Syncing);
+    node.run_for(crate::distro::limits::LINKS_OPEN_MS);
+    assert_eq!(node.peers.inbound(2, None), Inbound::Failing);
+}
+
+#[test]
 fn a_core_link_that_keeps_reconnecting_is_reported_until_it_stays_open() {
     let mut node = Node::serving();
     node.link(&[0, 1]);

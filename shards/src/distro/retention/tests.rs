@@ -23,6 +23,7 @@ fn retention_by_cause_and_visibility() {
         (Cause::Departure, false, 0, [15, 180, 180, NEVER]),
         (Cause::SuddenLoss, false, 0, [30, 180, 180, NEVER]),
         (heartbeats, false, 0, [15, 15, 180, NEVER]),
+        (Cause::Handover, false, 0, [8, 15, 180, NEVER]),
         (redirect, true, 0, [120, 180, 180, NEVER]),
         (Cause::Departure, true, 0, [120, 180, 180, NEVER]),
         (redirect, false, 300_000, [300, 300, 300, NEVER]),

@@ -1,8 +1,8 @@
 use super::*;
 use crate::distro::item::{self, Items, Origin};
+use crate::distro::limits::HANDOVER_MS;
 use crate::distro::{Members, Reply, Request};
 use crate::key::{Core, Home, Map};
-use crate::limits::DISTRO_FORGET_MS;
 use crate::message::CoreReply;
 use crate::message::answer::Answer;
 use crate::message::checked_call::CheckedCall;
@@ -180,14 +180,14 @@ fn an_instance_that_moves_is_shown_all_the_time() {
     assert_eq!(words(&nodes[2]), ["first"]);
     let mut forgotten = three();
     tell(&mut nodes[2], 1_003, 2, &moved);
-    nodes[2].tick(now(1_003 + DISTRO_FORGET_MS));
+    nodes[2].tick(now(1_003 + HANDOVER_MS));
     assert_eq!(words(&nodes[2]), ["first"], "it is with the second one");
 
     let nothing = (service().slot() as u16, item::whole(0).into());
     tell(&mut forgotten[2], 1_002, 1, &vec![nothing]);
-    forgotten[2].tick(now(1_001 + DISTRO_FORGET_MS));
+    forgotten[2].tick(now(1_001 + HANDOVER_MS));
     assert_eq!(words(&forgotten[2]), ["first"]);
-    forgotten[2].tick(now(1_002 + DISTRO_FORGET_MS));
+    forgotten[2].tick(now(1_002 + HANDOVER_MS));
     assert!(words(&forgotten[2]).is_empty(), "it is nowhere");
 }
 
