@@ -31,6 +31,7 @@ mod operator;
 pub mod ops;
 mod plugin;
 mod points;
+mod provenance;
 mod request;
 mod response;
 mod rights;
@@ -134,6 +135,8 @@ pub enum Endpoint {
     InstanceBeat,
     /// v3: changes metadata if given; absent weight and enabled are set to their defaults.
     InstancePartial,
+    /// Overrides, and the revision of a persistent registration.
+    InstanceProvenance,
     /// Adds metadata keys to many instances, or removes them.
     MetadataAdd,
     MetadataRemove,
@@ -507,6 +510,7 @@ impl Api {
             Endpoint::InstancePatch => instance::patch(self, input).await,
             Endpoint::InstanceDetail => instance::detail(self, input).await,
             Endpoint::InstancePartial => instance::partial(self, input).await,
+            Endpoint::InstanceProvenance => provenance::read(self, input),
             Endpoint::MetadataAdd => instance::change_many(self, input, Mode::Merge).await,
             Endpoint::MetadataRemove => instance::change_many(self, input, Mode::Without).await,
             Endpoint::InstanceHealth => instance::health(self, input).await,

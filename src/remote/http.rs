@@ -132,6 +132,7 @@ pub enum Method {
     Get,
     Post,
     Put,
+    Patch,
     Delete,
 }
 
@@ -273,8 +274,12 @@ impl Http {
                 request.send_form(pairs.iter().copied())
             }
             // Nacos reads no form of these.
-            Method::Put => {
-                let request = headers.fold(self.agent.put(&address), |r, (k, v)| r.header(k, v));
+            Method::Put | Method::Patch => {
+                let request = match method {
+                    Method::Put => self.agent.put(&address),
+                    _ => self.agent.patch(&address),
+                };
+                let request = headers.fold(request, |r, (k, v)| r.header(k, v));
                 request.query_pairs(pairs.iter().copied()).send_empty()
             }
             Method::Get | Method::Delete => {

@@ -88,6 +88,8 @@ pub(super) struct Context {
     /// The tables that readers see.
     pub tables: Arc<Tables>,
     pub part: Part,
+    /// The log index of the current command.
+    pub index: u64,
     /// Memory use by namespace.
     pub ledger: Ledger,
     /// Counts all changes. Ids of configs and numbers of history rows are taken from it.

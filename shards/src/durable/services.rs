@@ -304,7 +304,10 @@ impl Services {
         }
         let at = replicated::find_instance(&draft.instances, host.ip(), host.port());
         match at {
-            Ok(at) if draft.instances[at].host == host => return cx.done(),
+            Ok(at) if draft.instances[at].host == host => {
+                draft.instances[at].renewal.set(cx.index);
+                return cx.done();
+            }
             Ok(_) => {}
             Err(_) if draft.instances.len() >= INSTANCES_PER_SERVICE_MAX => {
                 let max = INSTANCES_PER_SERVICE_MAX;
@@ -318,7 +321,7 @@ impl Services {
             Err(_) => {}
         }
         cx.revision += 1;
-        let kept = Arc::new(PersistentInstance { revision: cx.revision, host });
+        let kept = Arc::new(PersistentInstance::new(cx.revision, host));
         cx.records.push(record::instance(&key, &kept));
         match at {
             Ok(at) => draft.instances[at] = kept,

@@ -39,13 +39,14 @@ impl State {
     /// An empty state that publishes only this part of its data.
     pub fn of_part(tables: Arc<Tables>, part: Part) -> Self {
         let ledger = Ledger::new(tables.budget().usage().clone());
-        let cx = Context { tables, part, ledger, revision: 0, records: Vec::new() };
+        let cx = Context { tables, part, index: 0, ledger, revision: 0, records: Vec::new() };
         Self { kinds: Kinds::default(), cx }
     }
 
     /// Applies one committed command. Adds the changed records to `records`. Takes about 5 µs for a
     /// KiB. The command must have passed [`super::version::check_supported`].
-    pub fn apply(&mut self, _index: u64, command: &[u8], records: &mut Vec<Record>) -> Answer {
+    pub fn apply(&mut self, index: u64, command: &[u8], records: &mut Vec<Record>) -> Answer {
+        self.cx.index = index;
         let before = self.cx.revision;
         let answer = match Command::decode(command) {
             Ok(command) => self.kinds.apply(&command, &mut self.cx),

@@ -11,7 +11,9 @@ use crate::naming::services::ServiceSettings;
 use nacre_proto::json;
 use nacre_proto::open_api::HealthChecker;
 use nacre_proto::text::{Pairs, Text};
+use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// One service. Each part may be absent, but not all.
 #[derive(Debug, Clone, PartialEq)]
@@ -57,6 +59,49 @@ pub struct PersistentInstance {
     /// change it.
     pub revision: u64,
     pub host: Host,
+    pub renewal: Renewal,
+}
+
+impl PersistentInstance {
+    pub fn new(revision: u64, host: Host) -> Self {
+        Self { revision, host, renewal: Renewal::default() }
+    }
+}
+
+/// The log index of the last registration that changed nothing; 0 if this node has applied none.
+/// It shows `nacre bridge` that a client has moved here.
+///
+/// It is not replicated state: it is not stored or compared, so such a registration still costs no
+/// record, no copy of the table and no push.
+#[derive(Default)]
+pub struct Renewal(AtomicU64);
+
+impl Renewal {
+    pub fn get(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set(&self, index: u64) {
+        self.0.store(index, Ordering::Relaxed);
+    }
+}
+
+impl Clone for Renewal {
+    fn clone(&self) -> Self {
+        Self(AtomicU64::new(self.get()))
+    }
+}
+
+impl PartialEq for Renewal {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl fmt::Debug for Renewal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Renewal").finish_non_exhaustive()
+    }
 }
 
 /// An administrator's changes of an instance. They stay in force however often it is registered;

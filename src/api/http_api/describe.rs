@@ -135,6 +135,7 @@ fn words(route: &Route) -> Words {
         Endpoint::InstancePatch => (PLACE, "weight:n enabled:b metadata"),
         Endpoint::InstanceDeregister => (PLACE, "ephemeral:b"),
         Endpoint::InstanceDetail => (PLACE, ""),
+        Endpoint::InstanceProvenance => (SERVICE, "ip port:i"),
         Endpoint::InstanceHealth => (PLACE, "healthy!:b"),
         Endpoint::InstanceBeat => (SERVICE, "beat ip port:i clusterName"),
         Endpoint::InstanceList if v1 => (SERVICE, "clusters healthyOnly:b clientIP udpPort:i"),

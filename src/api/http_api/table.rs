@@ -172,6 +172,13 @@ pub static ROWS: &[Route] = &[
     row(Get, "/v3/admin/ns/instance", Unlabelled, WRITE_ADMIN, Endpoint::InstanceDetail),
     row(Get, "/v3/admin/ns/instance/list", Unlabelled, READ_ADMIN, Endpoint::AllHosts),
     row(Put, "/v3/admin/ns/instance/partial", Unlabelled, WRITE_ADMIN, Endpoint::InstancePartial),
+    row(
+        Get,
+        "/v3/admin/ns/instance/provenance",
+        Unlabelled,
+        READ_ADMIN,
+        Endpoint::InstanceProvenance,
+    ),
     row(Put, V3_METADATA, Unlabelled, WRITE_ADMIN, Endpoint::MetadataAdd),
     row(Delete, V3_METADATA, Unlabelled, WRITE_ADMIN, Endpoint::MetadataRemove),
     row(Post, "/v3/admin/ns/service", Unlabelled, WRITE_ADMIN, Endpoint::ServiceCreate),

@@ -46,7 +46,7 @@ pub fn read_instance(
     let (ip, port) = (key.text()?, key.u32()? as i32);
     key.finish()?;
     let mut value = read_value(value)?;
-    let kept = PersistentInstance { revision: value.u64()?, host: Host::read_form(&mut value)? };
+    let kept = PersistentInstance::new(value.u64()?, Host::read_form(&mut value)?);
     value.finish()?;
     if !kept.host.is_at(ip, port) {
         return Err("an instance whose address differs from its key");

@@ -1,0 +1,32 @@
+//! `GET /v3/admin/ns/instance/provenance`: what a list of instances does not show, for
+//! `nacre bridge`. Nacos has no such route.
+
+use super::input::Input;
+use super::{Api, Outcome, response};
+use nacre_shards::naming::replicated::Override;
+use serde_json::json;
+use std::sync::Arc;
+
+/// The overrides of weight and `enabled` in a service. With `ip` and `port`: those of one address,
+/// and the revision and the last renewal of its persistent registration.
+pub(super) fn read(api: &Api, input: &Input<'_>) -> Outcome {
+    let key = input.name()?.key_of_named()?;
+    let address = input.get("ip").map(|_| input.address()).transpose()?;
+    let is_selected = |ip: &str, port: i32| {
+        address.as_ref().is_none_or(|it| it.ip == ip && it.port == i64::from(port))
+    };
+    let row = |it: &Arc<Override>| {
+        let Override { ip, port, cluster, weight, enabled, .. } = &**it;
+        json!({"ip": ip, "port": port, "clusterName": cluster, "weight": weight, "enabled": enabled})
+    };
+    let entry = api.tables.services().get(&key);
+    let overrides = entry.iter().flat_map(|entry| &entry.overrides);
+    let overrides: Vec<_> = overrides.filter(|it| is_selected(&it.ip, it.port)).map(row).collect();
+    let instance = entry
+        .as_ref()
+        .zip(address.as_ref())
+        .and_then(|(entry, it)| entry.instance(&it.ip, i32::try_from(it.port).ok()?));
+    let (revision, renewal) = instance.map(|it| (it.revision, it.renewal.get())).unzip();
+    let data = json!({"overrides": overrides, "revision": revision, "renewal": renewal});
+    Ok(response::result(data.to_string().as_bytes()))
+}
