@@ -9,8 +9,12 @@
 //!   the write, store the previous baseline again. If the outcome is unknown, change nothing.
 //! - `Conflict`: report it and write nothing, unless the user chose a winner
 //!   ([`Observation::overwrite`]). A stale read also looks like a conflict, so decide again later.
+//!
+//! [`instance`] adds the rules for persistent instances.
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
+
+pub mod instance;
 
 use serde::{Deserialize, Serialize};
 use std::fmt;

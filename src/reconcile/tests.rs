@@ -9,9 +9,9 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::collections::BTreeSet;
 
-const SEEDS: u64 = 20_000;
-const EVENTS: usize = 60;
-const SIDES: [Replica; 2] = [Replica::Local, Replica::Remote];
+pub const SEEDS: u64 = 20_000;
+pub const EVENTS: usize = 60;
+pub const SIDES: [Replica; 2] = [Replica::Local, Replica::Remote];
 
 /// One state of a side, with what only the simulation knows about it.
 #[derive(Debug, Clone, Default)]
@@ -180,7 +180,7 @@ impl Simulation {
 }
 
 /// Names the seed if the run fails.
-struct Replay(u64);
+pub struct Replay(pub u64);
 
 impl Drop for Replay {
     fn drop(&mut self) {

@@ -1,0 +1,130 @@
+//! The decision for a persistent instance.
+//!
+//! An instance differs from a config in two ways. It has no history, so a change is a user's only
+//! if its server stayed up. And registering it is an event even if the content stays equal: that is
+//! all a client does when it moves to the server that holds its copy.
+//!
+//! The caller follows the protocol of the crate with this module's [`decide`]. With each baseline
+//! it stores [`Registrations::in_sync`] or [`Registrations::after_write`].
+
+use crate::{Baseline, Decision, Observation, Replica};
+use serde::{Deserialize, Serialize};
+
+/// A number that changes whenever an instance is registered.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Stamp {
+    pub value: u64,
+    /// It changes for no other reason, such as a health check or a restart.
+    pub is_exact: bool,
+}
+
+/// What was observed of an instance on one side, besides its version.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Evidence {
+    /// `None` if the instance is absent, or the server does not report registrations.
+    pub stamp: Option<Stamp>,
+    /// Neither the server nor the caller has restarted since the side last equalled the baseline.
+    pub is_watched: bool,
+}
+
+/// The last registration on one side that the baseline accounts for.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Registration {
+    pub stamp: Option<u64>,
+    /// A client has registered over the existing instance, so it is more than a copy.
+    pub is_claimed: bool,
+}
+
+/// The part of the baseline that only instances have.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Registrations {
+    pub local: Registration,
+    pub remote: Registration,
+}
+
+/// Why a write that the versions allow may undo a user's change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ambiguity {
+    /// The change on this side may be a restore or data loss.
+    Unwatched(Replica),
+    /// The write would replace or delete a client's registration on this side.
+    Registered(Replica),
+    /// This side does not report whether a client has registered the instance to be deleted.
+    Unreported(Replica),
+}
+
+/// Decides as [`crate::decide`] does, unless the write is ambiguous.
+///
+/// # Errors
+/// It is. The caller treats that as a conflict.
+pub fn decide<D: Clone + Eq>(
+    baseline: Option<&Baseline<D>>,
+    registrations: &Registrations,
+    seen: &Observation<D>,
+    evidence: &dyn Fn(Replica) -> Evidence,
+) -> Result<Decision, Ambiguity> {
+    let decision = crate::decide(baseline, seen);
+    let (Decision::Copy { to: target } | Decision::Delete { from: target }) = decision else {
+        return Ok(decision);
+    };
+    // Without a valid baseline the decision only creates what one side lacks.
+    if baseline.is_none_or(|it| it.cluster != seen.cluster) {
+        return Ok(decision);
+    }
+    if !evidence(target.other()).is_watched {
+        return Err(Ambiguity::Unwatched(target.other()));
+    }
+    let (known, is_deletion) =
+        (registrations.on(target), decision != Decision::Copy { to: target });
+    match evidence(target).stamp.zip(known.stamp) {
+        Some((stamp, before)) if stamp.value != before => Err(Ambiguity::Registered(target)),
+        _ if is_deletion && known.is_claimed => Err(Ambiguity::Registered(target)),
+        None if is_deletion => Err(Ambiguity::Unreported(target)),
+        _ => Ok(decision),
+    }
+}
+
+impl Registration {
+    fn observed(self, stamp: Option<Stamp>, is_own_write: bool) -> Self {
+        let Some(stamp) = stamp else { return Self::default() };
+        let is_event = stamp.is_exact && self.stamp.is_some_and(|it| it != stamp.value);
+        Self { stamp: Some(stamp.value), is_claimed: self.is_claimed || is_event && !is_own_write }
+    }
+}
+
+impl Registrations {
+    fn on(&self, side: Replica) -> Registration {
+        match side {
+            Replica::Local => self.local,
+            Replica::Remote => self.remote,
+        }
+    }
+
+    fn from_fn(registration: impl Fn(Replica) -> Registration) -> Self {
+        Self { local: registration(Replica::Local), remote: registration(Replica::Remote) }
+    }
+
+    /// After [`Decision::InSync`]. `pending` is the target of the baseline's pending write.
+    #[must_use]
+    pub fn in_sync(
+        &self,
+        pending: Option<Replica>,
+        stamp: &dyn Fn(Replica) -> Option<Stamp>,
+    ) -> Self {
+        Self::from_fn(|side| self.on(side).observed(stamp(side), pending == Some(side)))
+    }
+
+    /// After a write to `target`, whose instance then had the stamp `written`.
+    #[must_use]
+    pub fn after_write(
+        &self,
+        target: Replica,
+        source: Option<Stamp>,
+        written: Option<Stamp>,
+    ) -> Self {
+        self.in_sync(Some(target), &|side| if side == target { written } else { source })
+    }
+}
+
+#[cfg(test)]
+mod tests;

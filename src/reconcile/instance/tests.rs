@@ -1,0 +1,266 @@
+//! A seeded simulation of one persistent instance on two sides: clients register it with new or
+//! equal content, deregister it and switch sides; servers restart and are restored, with or without
+//! a new cluster id; and the reconciler crashes between any two steps.
+//!
+//! Replay one run with `NACRE_RECONCILE_SEED=N`.
+
+use super::*;
+use crate::tests::{EVENTS, Replay, SEEDS, SIDES};
+use crate::{ClusterId, Version};
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+
+/// What produced a state; only the simulation knows it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Origin {
+    #[default]
+    Reconciler,
+    Client,
+    Restore,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct State {
+    content: Option<u32>,
+    stamp: u64,
+    origin: Origin,
+    /// A client has registered it since the last stored baseline.
+    is_unsynced: bool,
+    /// A client has registered over an instance that a stored baseline knew.
+    is_claimed: bool,
+}
+
+#[derive(Default)]
+struct Server {
+    state: State,
+    snapshots: Vec<State>,
+    is_exact: bool,
+    is_watched: bool,
+    /// The last stored baseline has the instance, and it has not been absent since.
+    is_known: bool,
+}
+
+struct Simulation {
+    random: StdRng,
+    servers: [Server; 2],
+    cluster: u128,
+    baseline: Option<Baseline<u32>>,
+    registrations: Registrations,
+    stamps: u64,
+    has_faults: bool,
+    /// How often each result occurred: in sync, copy, delete, conflict, unwatched, registered.
+    results: [u64; 6],
+}
+
+fn index(side: Replica) -> usize {
+    usize::from(side == Replica::Remote)
+}
+
+impl Simulation {
+    fn new(seed: u64) -> Self {
+        Self {
+            random: StdRng::seed_from_u64(seed),
+            // The remote side is a Nacos in every second run.
+            servers: [true, seed.is_multiple_of(2)]
+                .map(|is_exact| Server { is_exact, ..Server::default() }),
+            cluster: 1,
+            baseline: None,
+            registrations: Registrations::default(),
+            stamps: 0,
+            has_faults: true,
+            results: [0; 6],
+        }
+    }
+
+    /// Whether the reconciler crashes now.
+    fn crashes(&mut self) -> bool {
+        let crashes = self.has_faults && self.random.random_ratio(1, 12);
+        self.servers.iter_mut().for_each(|server| server.is_watched &= !crashes);
+        crashes
+    }
+
+    fn write(&mut self, at: usize, content: Option<u32>, origin: Origin) {
+        self.stamps += 1;
+        let server = &mut self.servers[at];
+        server.snapshots.push(server.state);
+        server.is_known &= content.is_some();
+        let is_unsynced = origin == Origin::Client && content.is_some();
+        let is_claimed = server.is_known && (server.state.is_claimed || is_unsynced);
+        server.state = State { content, stamp: self.stamps, origin, is_unsynced, is_claimed };
+    }
+
+    fn restart(&mut self, at: usize) {
+        self.stamps += 1;
+        let server = &mut self.servers[at];
+        server.is_watched = false;
+        if !server.is_exact {
+            server.state.stamp = self.stamps;
+        }
+    }
+
+    /// Only `nacre restore` generates a cluster id; a disk snapshot keeps it.
+    fn restore(&mut self, at: usize) {
+        let server = &mut self.servers[at];
+        let chosen = self.random.random_range(0..=server.snapshots.len());
+        let State { content, stamp, .. } =
+            server.snapshots.get(chosen).copied().unwrap_or_default();
+        server.state = State { content, stamp, origin: Origin::Restore, ..State::default() };
+        server.is_known = false;
+        self.cluster += u128::from(at == 0 && self.random.random_bool(0.5));
+        self.restart(at);
+    }
+
+    fn stamp(&self, side: Replica) -> Option<Stamp> {
+        let Server { state, is_exact, .. } = &self.servers[index(side)];
+        state.content.map(|_| Stamp { value: state.stamp, is_exact: *is_exact })
+    }
+
+    fn store(&mut self, baseline: Baseline<u32>, registrations: Registrations) {
+        (self.baseline, self.registrations) = (Some(baseline), registrations);
+        for server in &mut self.servers {
+            (server.is_watched, server.state.is_unsynced) = (true, false);
+            server.is_known = server.state.content.is_some();
+        }
+    }
+
+    /// One pass of the protocol. With `winner`, a user resolves a conflict. Returns whether there
+    /// was no conflict.
+    fn reconcile(&mut self, winner: Option<Replica>) -> bool {
+        let [local, remote] =
+            self.servers.each_ref().map(|it| Version { digest: it.state.content, revision: None });
+        let seen = Observation { cluster: ClusterId(self.cluster), local, remote };
+        let valid = self.baseline.clone().filter(|it| it.cluster == seen.cluster);
+        let pending = valid.as_ref().and_then(|it| it.pending.as_ref()).map(|it| it.target);
+        for server in self.servers.iter_mut().filter(|_| pending.is_none()) {
+            server.is_watched |= valid.as_ref().is_some_and(|it| it.digest == server.state.content);
+        }
+        let evidence = |side| Evidence {
+            stamp: self.stamp(side),
+            is_watched: self.servers[index(side)].is_watched,
+        };
+        let result = match winner {
+            Some(winner) => Ok(seen.overwrite(winner)),
+            None => decide(self.baseline.as_ref(), &self.registrations, &seen, &evidence),
+        };
+        let (kind, target) = match result {
+            Ok(Decision::InSync) => (0, None),
+            Ok(Decision::Copy { to }) => (1, Some(to)),
+            Ok(Decision::Delete { from }) => (2, Some(from)),
+            Ok(Decision::Conflict(_)) => (3, None),
+            Err(Ambiguity::Unwatched(_)) => (4, None),
+            Err(Ambiguity::Registered(_) | Ambiguity::Unreported(_)) => (5, None),
+        };
+        self.results[kind] += 1;
+        if kind == 0 && !self.crashes() {
+            let registrations = self.registrations.in_sync(pending, &|side| self.stamp(side));
+            // A registration during an interrupted write cannot be told from that write.
+            pending.inspect(|side| self.servers[index(*side)].state.is_claimed = false);
+            self.store(seen.in_sync(self.baseline.as_ref()), registrations);
+        }
+        if let Some(target) = target {
+            if winner.is_none() {
+                self.check(target, valid.is_some());
+            }
+            self.copy(&seen, target);
+        }
+        kind < 3
+    }
+
+    /// The properties of a write that no user has confirmed.
+    fn check(&self, target: Replica, has_baseline: bool) {
+        let (server, source) = (&self.servers[index(target)], &self.servers[index(target.other())]);
+        let (replaced, source) = (server.state, source.state);
+        assert!(has_baseline || replaced.content.is_none(), "replaced without a baseline");
+        assert!(!has_baseline || source.origin != Origin::Restore, "copied a restored {source:?}");
+        assert!(!replaced.is_unsynced, "lost the registration {replaced:?}");
+        let is_client_deleted = source.content.is_none() && server.is_exact && replaced.is_claimed;
+        assert!(!is_client_deleted, "deleted {replaced:?}, whose client has moved there");
+    }
+
+    fn copy(&mut self, seen: &Observation<u32>, target: Replica) {
+        self.baseline = seen.before_write(self.baseline.as_ref(), target).or(self.baseline.take());
+        if self.crashes() {
+            return;
+        }
+        self.write(index(target), seen.version(target.other()).digest, Origin::Reconciler);
+        // A client's registration that a user has overwritten is no longer protected.
+        self.servers[index(target)].state.is_claimed &= self.registrations.on(target).is_claimed;
+        if !self.crashes() {
+            let (source, written) = (self.stamp(target.other()), self.stamp(target));
+            let registrations = self.registrations.after_write(target, source, written);
+            self.store(seen.after_write(target, None), registrations);
+        }
+    }
+
+    fn run(&mut self) {
+        for _ in 0..EVENTS {
+            let at = self.random.random_range(0..2);
+            // Few contents, so that equal registrations are frequent.
+            let content = Some(self.random.random_range(0..2));
+            match self.random.random_range(0..40) {
+                0..6 => self.write(at, content, Origin::Client),
+                6..9 => self.write(at, None, Origin::Client),
+                9..11 => {
+                    let moved = self.servers[at].state.content;
+                    self.write(at, None, Origin::Client);
+                    self.write(1 - at, moved.or(content), Origin::Client);
+                }
+                11 => self.restart(at),
+                12 => self.restore(at),
+                13..16 => drop(self.reconcile(Some(SIDES[at]))),
+                _ => drop(self.reconcile(None)),
+            }
+        }
+        self.has_faults = false;
+        if !self.reconcile(None) {
+            let winner = SIDES[self.random.random_range(0..2)];
+            self.reconcile(Some(winner));
+        }
+        let [local, remote] = self.servers.each_ref().map(|it| it.state.content);
+        assert_eq!(local, remote, "neither converged nor reported a conflict");
+    }
+}
+
+#[test]
+fn no_registration_is_lost_and_no_retired_instance_returns() {
+    if let Ok(seed) = std::env::var("NACRE_RECONCILE_SEED") {
+        return Simulation::new(seed.parse().unwrap()).run();
+    }
+    let mut results = [0; 6];
+    for seed in 0..SEEDS {
+        let (_replay, mut simulation) = (Replay(seed), Simulation::new(seed));
+        simulation.run();
+        results.iter_mut().zip(simulation.results).for_each(|(sum, count)| *sum += count);
+    }
+    assert!(results.iter().all(|count| *count > SEEDS / 4), "{results:?}");
+}
+
+#[test]
+fn a_client_that_deregisters_before_it_switches_never_conflicts() {
+    for seed in 0..100 {
+        let mut simulation = Simulation { has_faults: false, ..Simulation::new(seed) };
+        let mut at = 0;
+        for _ in 0..EVENTS {
+            let content = Some(simulation.random.random_range(0..3)).filter(|it| *it > 0);
+            simulation.write(at, content, Origin::Client);
+            assert!(simulation.reconcile(None), "seed {seed}");
+            assert_eq!(simulation.servers[1 - at].state.content, content, "seed {seed}");
+            if content.is_none() {
+                at = simulation.random.random_range(0..2);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_server_that_reports_no_registrations_gets_updates_but_no_deletions() {
+    let version = |digest| Version { digest, revision: None };
+    let seen = |remote| Observation { cluster: ClusterId(1), local: version(Some(1)), remote };
+    let baseline = seen(version(Some(1))).in_sync(None);
+    let evidence = |_| Evidence { stamp: None, is_watched: true };
+    let decided = |digest| {
+        decide(Some(&baseline), &Registrations::default(), &seen(version(digest)), &evidence)
+    };
+    assert_eq!(decided(Some(2)), Ok(Decision::Copy { to: Replica::Local }));
+    assert_eq!(decided(None), Err(Ambiguity::Unreported(Replica::Local)));
+}
