@@ -15,6 +15,7 @@ pub mod options;
 mod scanner;
 mod status;
 mod stored;
+mod sweep;
 
 use super::side::Side;
 use super::state::{StateDirectory, StateError};
@@ -41,6 +42,10 @@ const STATUS_EVERY_MS: u64 = 200;
 
 /// Time between two lines on standard output.
 const LINE_EVERY_MS: u64 = 5_000;
+
+/// What the bridge neither copies nor compares.
+pub const NOT_COMPARED: &str = "users, roles, permissions, beta and tag releases, changes of \
+                                namespaces, and settings of services without persistent instances";
 
 /// The two servers, and where to report.
 pub struct Bridge<'a> {
@@ -80,7 +85,7 @@ impl Bridge<'_> {
     }
 
     /// Reconciles configs and persistent instances once, or in a dry run only compares them.
-    /// Returns the report, and whether there is no conflict and no failure.
+    /// Returns the report, and whether the servers are now as the options ask.
     ///
     /// # Errors
     /// A server is unreachable, or the state directory cannot be used.
@@ -105,7 +110,7 @@ impl Bridge<'_> {
         for line in problems(&status).into_iter().chain([status.line()]) {
             let _ = writeln!(text, "{line}");
         }
-        let is_complete = report.differing == report.skipped.len();
+        let is_complete = report.differing == report.skipped.len() && report.unmet == 0;
         Ok((text, is_complete && status.failures().next().is_none()))
     }
 
@@ -141,8 +146,11 @@ impl Bridge<'_> {
     fn reconcile(&self, mut stored: Stored<'_>, latest: &Latest) {
         loop {
             let began = self.clock.elapsed_ms();
-            let persistent = latest.round.load().as_ref().map(|it| it.persistent.clone());
-            let error = stored.round(persistent.unwrap_or_default(), began).err();
+            let Some(round) = latest.round.load_full() else {
+                self.rest(began, STATUS_EVERY_MS / 10);
+                continue;
+            };
+            let error = stored.round(round.persistent.clone(), began).err();
             let waits_for = error.as_ref().map(ToString::to_string);
             latest.stored.store(Some(Arc::new(Report { waits_for, ..stored.report() })));
             if error.is_some() || !stored.has_more() {
@@ -215,6 +223,7 @@ impl Bridge<'_> {
 fn problems(status: &Status<'_>) -> Vec<String> {
     let Report { skipped, conflicts, .. } = status.stored;
     let mut lines: Vec<_> = skipped.iter().map(|it| format!("not copied: {it}")).collect();
+    lines.extend(status.unsynced().map(|it| format!("differs and is not synchronized: {it}")));
     lines.extend(status.failures().map(|it| format!("failed: {it}")));
     lines.extend(conflicts.iter().map(ToString::to_string));
     if !conflicts.is_empty() {

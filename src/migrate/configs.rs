@@ -6,7 +6,7 @@ use nacre_node::hooks::encryption;
 use nacre_shards::config::md5::Md5;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// Configs on one page of a list. A page that is too large for one answer is asked for in halves.
@@ -120,6 +120,39 @@ impl Config {
         Md5::of(&self.content)
     }
 
+    /// What is copied with the content, in a form that is equal on all servers; empty if nothing
+    /// is set. `with_usage`: see [`Side::reports_usage`].
+    pub fn attributes(&self, with_usage: bool) -> BTreeMap<&'static str, String> {
+        let tags: BTreeSet<_> = self.tags.split(',').map(str::trim).collect();
+        let tags: Vec<_> = tags.into_iter().filter(|tag| !tag.is_empty()).collect();
+        let tags = tags.join(",");
+        let kind = Some(kind(&self.kind)).filter(|kind| *kind != TEXT).unwrap_or_default();
+        let (app, description) = (self.app_name.as_str(), self.description.as_str());
+        let mut all =
+            vec![("type", kind), ("appName", app), ("tags", &tags), ("desc", description)];
+        if with_usage {
+            all.extend([("use", &*self.usage), ("effect", &self.effect), ("schema", &self.schema)]);
+        }
+        let set = all.into_iter().filter(|(_, value)| !value.trim().is_empty());
+        set.map(|(name, value)| (name, value.trim().to_owned())).collect()
+    }
+
+    /// Takes the attributes that are not set from `other`.
+    pub fn inherit(&mut self, other: &Self) {
+        for (own, inherited) in [
+            (&mut self.app_name, &other.app_name),
+            (&mut self.tags, &other.tags),
+            (&mut self.description, &other.description),
+            (&mut self.usage, &other.usage),
+            (&mut self.effect, &other.effect),
+            (&mut self.schema, &other.schema),
+        ] {
+            if own.is_empty() {
+                own.clone_from(inherited);
+            }
+        }
+    }
+
     /// The content as an HTTP client reads it.
     pub fn plain_text(&self, name: &Name) -> String {
         let content = self.content.as_str().into();
@@ -158,6 +191,11 @@ pub struct Revision {
 }
 
 impl Side {
+    /// Whether it returns a config's `use`, `effect` and `schema`. Nacos 3.x does not.
+    pub fn reports_usage(&self) -> bool {
+        self.is_nacre() || self.generation == Generation::First
+    }
+
     /// Calls `page` with the configs of a namespace, page after page, and how many there are.
     ///
     /// # Errors
@@ -506,6 +544,17 @@ mod tests {
         assert_eq!((config.description.as_str(), config.user.as_str()), ("", "nacos"));
         assert_eq!(read("a", &json!({"content": "x", "type": null})).unwrap().kind, "text");
         assert_eq!(read("a", &json!({"content": "x", "type": "YAML"})).unwrap().kind, "yaml");
+    }
+
+    #[test]
+    fn attributes_are_equal_in_every_spelling() {
+        let attributes =
+            |value: Value, with_usage| read("a", &value).unwrap().attributes(with_usage);
+        let tags = |tags: &str| attributes(json!({"configTags": tags}), true);
+        assert_eq!(tags("b, a,,b"), tags("a,b"));
+        assert_ne!(tags("a"), tags("a,b"));
+        assert!(attributes(json!({"type": "TEXT", "desc": " ", "use": "x"}), false).is_empty());
+        assert!(!attributes(json!({"use": "x"}), true).is_empty());
     }
 
     #[test]

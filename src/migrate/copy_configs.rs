@@ -214,20 +214,37 @@ impl Copier<'_> {
         Ok(Tally { only_there, ..tally })
     }
 
-    /// Corrects what the lists say about a config that differs.
+    /// Corrects what the lists say: they lack most attributes, and do not show an interrupted
+    /// replay.
     fn formal_state(&self, name: &Name, listed: State) -> Result<State, Fault> {
-        if listed != State::Differs {
+        if listed == State::Missing {
             return Ok(listed);
         }
         let Some(there) = self.target.config(name)? else { return Ok(State::Missing) };
-        if there.user == REPLAY_USER && self.source.server().is_some() {
+        if listed == State::Differs && there.user == REPLAY_USER && self.source.server().is_some() {
             return Ok(State::Missing);
         }
+        let config = self.source_config(name, Some(&there))?;
+        let is_equal = config.map_or(listed == State::Equal, |it| self.is_equal(name, &it, &there));
+        Ok(if is_equal { State::Equal } else { State::Differs })
+    }
+
+    /// A file may lack attributes, so it erases none that the target has.
+    fn source_config(&self, name: &Name, there: Option<&Config>) -> Result<Option<Config>, Fault> {
+        let mut config = self.source.config(name)?;
+        if let (None, Some(config), Some(there)) = (self.source.server(), &mut config, there) {
+            config.inherit(there);
+        }
+        Ok(config)
+    }
+
+    fn is_equal(&self, name: &Name, config: &Config, there: &Config) -> bool {
+        let source = self.source.server();
+        let with_usage = source.is_none_or(Side::reports_usage) && self.target.reports_usage();
         // A file has the plain text of what the target stores encrypted.
-        let is_same = |it: Config| it.kind == there.kind && it.content == there.plain_text(name);
-        let from_file =
-            if self.source.server().is_none() { self.source.config(name)? } else { None };
-        Ok(if from_file.is_some_and(is_same) { State::Equal } else { State::Differs })
+        let is_decrypted = || source.is_none() && config.content == there.plain_text(name);
+        (config.content == there.content || is_decrypted())
+            && config.attributes(with_usage) == there.attributes(with_usage)
     }
 
     fn beta(&self, name: &Name) -> Result<Option<Beta>, Fault> {
@@ -287,6 +304,8 @@ impl Copier<'_> {
         };
         let listed = listed.filter(|_| !self.excluded.contains(&Item::Config(name.clone())));
         let listed = listed.filter(|_| !self.ai.has_config(name));
+        // Only attributes can differ then, and only an overwrite replaces them.
+        let listed = listed.filter(|it| *it != State::Equal || self.policy == Policy::Overwrite);
         if listed.map(|state| self.formal_state(name, state)).transpose()?.is_some_and(is_wanted) {
             done.copied = self.copy_formal(name)?;
         }
@@ -304,14 +323,12 @@ impl Copier<'_> {
 
     /// Each write is conditional on the one before it, so a concurrent publish is never replaced.
     fn copy_formal(&self, name: &Name) -> Result<bool, Fault> {
-        // It may have been removed since it was listed.
-        let Some(config) = self.source.config(name)? else { return Ok(false) };
         let there = self.target.config(name)?;
+        // It may have been removed since it was listed.
+        let Some(config) = self.source_config(name, there.as_ref())? else { return Ok(false) };
         let mut replaces = there.as_ref().and_then(|it| it.server_md5);
         match (there, self.source.server()) {
-            (Some(there), _) if there.md5() == config.md5() && there.kind == config.kind => {
-                return Ok(false);
-            }
+            (Some(there), _) if self.is_equal(name, &config, &there) => return Ok(false),
             (Some(there), _) if there.user != REPLAY_USER => {
                 if self.policy != Policy::Overwrite {
                     return Err(Fault::rejected("it was published concurrently on the new server"));

@@ -87,21 +87,12 @@ fn is_stored(service: &Service) -> bool {
     service.has_settings() || persistent(service).next().is_some()
 }
 
-/// The settings of a cluster, of which a new one has the default ones.
-fn of_cluster(service: &Service, name: &str) -> Cluster {
-    let default = || Cluster::new(name);
-    service.clusters.iter().find(|cluster| cluster.name == name).cloned().unwrap_or_else(default)
-}
-
 fn has_same_settings(service: &Service, there: &Service) -> bool {
-    let clusters = &service.clusters;
-    service.protect_threshold == there.protect_threshold
-        && service.metadata == there.metadata
-        && service.selector == there.selector
-        && clusters.iter().all(|cluster| *cluster == of_cluster(there, &cluster.name))
+    service.has_settings_of(there)
+        && service.clusters.iter().all(|cluster| *cluster == there.cluster(&cluster.name))
 }
 
-/// Whether the same persistent instance is there. The health is what each side finds out.
+/// Whether the same persistent instance is there.
 fn is_there(instance: &Instance, there: &Service) -> bool {
     counterpart(instance, there).is_some_and(|other| other.has_values_of(instance))
 }
@@ -210,7 +201,7 @@ pub fn one(
                 Some(replaced) if replaced.has_values_of(instance) => {}
                 Some(replaced) => {
                     log_write(writer.state, "update", &item, &json!(replaced))?;
-                    target.replace_persistent(name, instance)?;
+                    target.replace_persistent(name, instance, true)?;
                 }
             }
         }
@@ -232,7 +223,7 @@ pub fn copy_settings(
     if differs && (service.has_settings() || there.is_some()) {
         target.set_service(service, there.is_some())?;
         for cluster in &service.clusters {
-            let now = there.map(|there| of_cluster(there, &cluster.name));
+            let now = there.map(|there| there.cluster(&cluster.name));
             if *cluster != now.unwrap_or_else(|| Cluster::new(&cluster.name)) {
                 target.set_cluster(&service.name, cluster)?;
             }

@@ -344,16 +344,22 @@ impl Import<'_> {
         }
     }
 
-    /// Users are left out if the source does not tell them to this user.
+    /// Users are left out if a server does not list them.
     fn plan_people(&self, source: &Side, plan: &mut Plan) -> Option<[BTreeSet<Item>; 2]> {
         let both = People::of(source).and_then(|from| Ok((from, People::of(self.target)?)));
-        let (from, there) = match both {
+        let (mut from, there) = match both {
             Ok(both) => both,
             Err(fault) => {
-                plan.cannot.push(format!("users, roles and permissions: {fault}"));
+                // A server without these routes has no users.
+                let has_users = !matches!(fault.status, 404 | 410 | 501);
+                let lines = if has_users { &mut plan.failures } else { &mut plan.cannot };
+                lines.push(format!("users, roles and permissions: {fault}"));
                 return None;
             }
         };
+        let orphans = from.take_orphans(&there).into_iter();
+        let reason = "it grants nothing, because its user is deleted or its role has no members";
+        plan.cannot.extend(orphans.map(|item| format!("{item}: {reason}")));
         plan.people = from.without(&there);
         let lack = plan.people.without_password(self.node.as_ref());
         if !lack.is_empty() {

@@ -14,6 +14,7 @@ pub mod import;
 mod index;
 mod item;
 mod progress;
+mod provenance;
 mod removed;
 mod services;
 pub mod side;

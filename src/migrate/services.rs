@@ -1,6 +1,7 @@
 //! Services and instances of one side: lists, settings, registration, heartbeats.
 
 use super::http::{Fault, Method, Pair};
+use super::provenance::Override;
 use super::side::{Generation, Paths, Side, rows, text};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -23,12 +24,6 @@ const INSTANCE: Paths<'_> = Paths { first: "/v1/ns/instance", third: "/v3/client
 
 /// All instances of a service in one list; Nacos 2.3 and later 2.x have it.
 const CATALOG_V2: Paths<'_> = Paths { first: "/v2/ns/catalog/instances", ..INSTANCES };
-
-const OVERRIDE: Paths<'_> = Paths { first: "/v1/ns/instance", third: "/v3/admin/ns/instance" };
-const OVERRIDE_METADATA: Paths<'_> = Paths {
-    first: "/v1/ns/instance/metadata/batch",
-    third: "/v3/admin/ns/instance/metadata/batch",
-};
 
 /// Services on one page that has their instances as well.
 const WHOLE_PAGE_ROWS: usize = 100;
@@ -60,7 +55,7 @@ impl fmt::Display for ServiceName {
 }
 
 /// An instance as a server lists it.
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub struct Instance {
     pub ip: String,
     pub port: u64,
@@ -70,6 +65,16 @@ pub struct Instance {
     pub enabled: bool,
     pub ephemeral: bool,
     pub metadata: Metadata,
+    /// It is persistent and unhealthy, and no health check would change that. Only
+    /// [`Side::service`] and [`Side::persistent`] set it.
+    #[serde(skip)]
+    pub is_marked_down: bool,
+    /// Empty unless it was read from a server that reports overrides.
+    #[serde(skip)]
+    pub overridden: Override,
+    /// On Nacos 1.x, the time of the registration of a persistent instance.
+    #[serde(skip)]
+    pub last_beat: Option<u64>,
 }
 
 /// What tells instances of one service apart.
@@ -87,6 +92,8 @@ impl Instance {
             enabled: value["enabled"].as_bool().unwrap_or(true),
             ephemeral: value["ephemeral"].as_bool().unwrap_or(true),
             metadata: metadata(&value["metadata"]),
+            last_beat: value["lastBeat"].as_u64(),
+            ..Self::default()
         }
     }
 
@@ -94,13 +101,13 @@ impl Instance {
         (self.ip.clone(), self.port, self.cluster.clone())
     }
 
-    /// Whether weight, `enabled` and metadata are equal. Each server checks the health itself.
+    /// Whether all that is copied is equal. Each server runs the health checks itself.
     pub fn has_values_of(&self, other: &Self) -> bool {
-        (self.weight, self.enabled, &self.metadata)
-            == (other.weight, other.enabled, &other.metadata)
+        (self.weight, self.enabled, &self.metadata, self.is_marked_down)
+            == (other.weight, other.enabled, &other.metadata, other.is_marked_down)
     }
 
-    /// Whether it is offline or has a weight. Servers do not report who set that.
+    /// Whether it is offline or has a weight. A list does not show who set that.
     pub fn may_be_overridden(&self) -> bool {
         !self.enabled || self.weight != 1.0
     }
@@ -142,6 +149,25 @@ pub struct Service {
 }
 
 impl Service {
+    /// The settings of a cluster; a new one has the defaults.
+    pub fn cluster(&self, name: &str) -> Cluster {
+        let found = self.clusters.iter().find(|cluster| cluster.name == name);
+        found.cloned().unwrap_or_else(|| Cluster::new(name))
+    }
+
+    /// Whether the settings are equal, apart from those of clusters.
+    pub fn has_settings_of(&self, other: &Self) -> bool {
+        (self.protect_threshold, &self.metadata, &self.selector)
+            == (other.protect_threshold, &other.metadata, &other.selector)
+    }
+
+    /// Sets [`Instance::is_marked_down`].
+    fn with_manual_health(&self, instance: Instance) -> Instance {
+        let is_down = !instance.ephemeral && !instance.healthy;
+        let is_marked_down = is_down && self.cluster(&instance.cluster).checker["type"] == "NONE";
+        Instance { is_marked_down, ..instance }
+    }
+
     /// Whether somebody has set anything.
     pub fn has_settings(&self) -> bool {
         let is_set = |cluster: &Cluster| *cluster != Cluster::new(&cluster.name);
@@ -198,7 +224,11 @@ impl Side {
         Ok(names)
     }
 
-    fn service_named<'a>(&self, name: &'a ServiceName, grouped: &'a str) -> Vec<Pair<'a>> {
+    pub(crate) fn service_named<'a>(
+        &self,
+        name: &'a ServiceName,
+        grouped: &'a str,
+    ) -> Vec<Pair<'a>> {
         match self.generation {
             Generation::First => vec![("namespaceId", &name.namespace), ("serviceName", grouped)],
             Generation::Third => vec![
@@ -214,6 +244,20 @@ impl Side {
     /// # Errors
     /// See [`super::http::Http::json`].
     pub fn service(&self, name: &ServiceName) -> Result<Option<Service>, Fault> {
+        let Some(service) = self.settings(name)? else { return Ok(None) };
+        let mut instances = Vec::new();
+        for cluster in &service.clusters {
+            let listed = self.instances_of(name, Some(&cluster.name))?;
+            instances.extend(listed.into_iter().map(|it| service.with_manual_health(it)));
+        }
+        Ok(Some(Service { instances, ..service }))
+    }
+
+    /// A service without its instances; `None` if there is none.
+    ///
+    /// # Errors
+    /// See [`super::http::Http::json`].
+    pub fn settings(&self, name: &ServiceName) -> Result<Option<Service>, Fault> {
         let grouped = name.grouped();
         let value = match self.get(DETAIL, &self.service_named(name, &grouped)) {
             Err(fault) if is_unknown(&fault) => return Ok(None),
@@ -223,10 +267,6 @@ impl Side {
         let listed = value["clusters"].as_array().into_iter().flatten();
         let mapped = value["clusterMap"].as_object().into_iter().flat_map(|map| map.values());
         let clusters: Vec<Cluster> = listed.chain(mapped).map(cluster).collect();
-        let mut instances = Vec::new();
-        for cluster in &clusters {
-            instances.extend(self.instances_of(name, Some(&cluster.name))?);
-        }
         let selector = said(&settings["selector"]);
         Ok(Some(Service {
             name: name.clone(),
@@ -234,7 +274,7 @@ impl Side {
             metadata: metadata(&settings["metadata"]),
             selector: if selector["type"] == "label" { selector } else { Value::Null },
             clusters,
-            instances,
+            instances: Vec::new(),
         }))
     }
 
@@ -392,67 +432,19 @@ impl Side {
         self.change_instance(Method::Delete, &pairs)
     }
 
-    /// Nacos 1.x edits the registration itself.
-    fn has_overrides(&self) -> bool {
-        !self.version.starts_with("1.")
-    }
-
-    /// Sets weight and `enabled` as an operator does, so that they outlast a new registration.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::text`].
-    pub fn set_override(&self, name: &ServiceName, instance: &Instance) -> Result<(), Fault> {
-        if !self.has_overrides() {
-            return Ok(());
-        }
-        let (grouped, place, port) = (name.grouped(), instance.place(), instance.port.to_string());
-        let (weight, enabled) = (instance.weight.to_string(), instance.enabled.to_string());
-        let mut pairs = self.placed(name, &grouped, &place, &port, instance.ephemeral);
-        pairs.extend([("weight", &*weight), ("enabled", &*enabled)]);
-        self.http.text(Method::Put, OVERRIDE.of(self.generation), &pairs, &[]).map(drop)
-    }
-
-    /// Removes metadata keys from the override of an ephemeral instance. Its registration stays.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::text`].
-    pub fn remove_override_keys(
-        &self,
-        name: &ServiceName,
-        (ip, port, cluster): &Place,
-        keys: &[&str],
-    ) -> Result<(), Fault> {
-        if !self.has_overrides() {
-            return Ok(());
-        }
-        let grouped = name.grouped();
-        let instances = json!([{ "ip": ip, "port": port, "clusterName": cluster }]).to_string();
-        let keys: BTreeMap<_, _> = keys.iter().map(|key| (key, "")).collect();
-        let metadata = json!(keys).to_string();
-        let mut pairs = self.service_named(name, &grouped);
-        pairs.extend([("instances", &*instances), ("metadata", &*metadata)]);
-        pairs.push(("consistencyType", "ephemeral"));
-        self.http.text(Method::Delete, OVERRIDE_METADATA.of(self.generation), &pairs, &[]).map(drop)
-    }
-
     /// The persistent instance at an address.
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
     pub fn persistent(&self, name: &ServiceName, place: &Place) -> Result<Option<Instance>, Fault> {
-        Ok(self.instances(name)?.into_iter().find(|it| !it.ephemeral && it.place() == *place))
-    }
-
-    /// Replaces a persistent instance, and an override that would hide its new values.
-    ///
-    /// # Errors
-    /// See [`super::http::Http::json`].
-    pub fn replace_persistent(&self, name: &ServiceName, instance: &Instance) -> Result<(), Fault> {
-        self.register(name, instance)?;
-        match self.persistent(name, &instance.place())? {
-            Some(listed) if !listed.has_values_of(instance) => self.set_override(name, instance),
-            _ => Ok(()),
-        }
+        let found =
+            self.instances(name)?.into_iter().find(|it| !it.ephemeral && it.place() == *place);
+        let Some(instance) = found else { return Ok(None) };
+        let service = if instance.healthy { None } else { self.settings(name)? };
+        Ok(Some(match service {
+            Some(service) => service.with_manual_health(instance),
+            None => instance,
+        }))
     }
 
     fn change_instance(&self, method: Method, pairs: &[Pair<'_>]) -> Result<(), Fault> {
@@ -487,7 +479,7 @@ impl Side {
         Ok(!UNKNOWN_INSTANCE.contains(&code))
     }
 
-    fn placed<'a>(
+    pub(crate) fn placed<'a>(
         &self,
         name: &'a ServiceName,
         grouped: &'a str,

@@ -84,6 +84,10 @@ impl Side {
         Ok(Self { http, generation, product, version, requires_login, has_database })
     }
 
+    pub fn is_nacre(&self) -> bool {
+        self.product == "nacre"
+    }
+
     /// The id of the nacre cluster at this address now; `None` for Nacos.
     ///
     /// # Errors

@@ -67,6 +67,25 @@ impl People {
         Ok(people)
     }
 
+    /// Removes and returns the rows that grant nothing and that the other server lacks: roles of
+    /// deleted users, and permissions of roles without members. Nacos keeps such rows; nacre
+    /// rejects them, or would grant them to its own user or role of that name.
+    pub fn take_orphans(&mut self, there: &People) -> BTreeSet<Item> {
+        let users: BTreeSet<_> = self.users.iter().map(|user| &user.name).collect();
+        let (bound, unbound): (Vec<_>, Vec<_>) =
+            self.roles.iter().partition(|(_, user)| users.contains(user));
+        let roles: BTreeSet<_> = bound.into_iter().map(|(role, _)| role).collect();
+        let unused = self.permissions.iter().filter(|(role, ..)| !roles.contains(role));
+        let orphans = People {
+            roles: unbound.into_iter().cloned().collect(),
+            permissions: unused.cloned().collect(),
+            ..People::default()
+        };
+        let orphans = orphans.without(there).items();
+        self.remove(&orphans);
+        orphans
+    }
+
     /// What the other server does not have. An administrator comes if there is none yet.
     pub fn without(&self, there: &People) -> People {
         let is_new = |user: &&User| !there.users.iter().any(|other| other.name == user.name);

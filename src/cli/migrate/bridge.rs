@@ -3,9 +3,9 @@
 use super::Error;
 use super::{DELETIONS_MAX, Environment, Servers, jobs};
 use clap::{Args, ValueEnum};
-use nacre_migrate::bridge::Bridge;
 use nacre_migrate::bridge::conflicts::{self, ConflictList};
 use nacre_migrate::bridge::options::{Mode, Options, share_a_database};
+use nacre_migrate::bridge::{Bridge, NOT_COMPARED};
 use nacre_migrate::http::{self, Fault, Http, Limits, Login};
 use nacre_migrate::side::Side;
 use nacre_migrate::state::StateDirectory;
@@ -49,10 +49,11 @@ pub struct BridgeCommand {
     /// Namespaces to include that were never created, separated by commas; Nacos 3.x lists none
     #[arg(long, value_name = "ID", value_delimiter = ',')]
     pub extra_namespace: Vec<String>,
-    /// List what would be written, write nothing and exit; exit code 1: conflicts or failures
+    /// List what would be written, write nothing and exit; exit code as for --once
     #[arg(long)]
     pub dry_run: bool,
-    /// Reconcile configs and persistent instances once and exit; exit code 1: conflicts or failures
+    /// Reconcile configs and persistent instances once and exit; exit code 1: conflicts, failures,
+    /// or changes that the mode leaves different
     #[arg(long)]
     pub once: bool,
     /// File to keep updated with the JSON state: clients and instances on both sides, differences
@@ -84,7 +85,8 @@ pub enum ModeFlag {
 pub enum OnConflict {
     /// Report the conflict and write nothing
     Report,
-    /// The old server wins; with `--mode to-old`, the new one
+    /// The old server wins; with `--mode to-old`, the new one. A one-way mode also reverts the
+    /// other server's changes
     Overwrite,
 }
 
@@ -150,6 +152,7 @@ pub fn run(
         jobs: usize::from(command.jobs),
     };
     println!("state directory: {}", state.0.display());
+    println!("not compared: {NOT_COMPARED}");
     let (status, metrics) = (command.status.as_deref(), command.metrics.as_deref());
     let bridge =
         Bridge { sides: [&old, &new], options: &options, state: &state, status, metrics, clock };

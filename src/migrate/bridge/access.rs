@@ -5,9 +5,10 @@ use crate::configs::{Config, Name};
 use crate::copy_services;
 use crate::http::Fault;
 use crate::item::Item;
-use crate::services::Instance;
+use crate::services::{Instance, Place, ServiceName};
 use crate::side::Side;
 use nacre_reconcile::Version;
+use nacre_reconcile::instance::Stamp;
 use nacre_shards::config::md5::Md5;
 use serde::Serialize;
 use serde_json::json;
@@ -27,6 +28,8 @@ pub enum Content {
 #[derive(Debug)]
 pub struct Reading {
     pub version: Version<Digest>,
+    /// Of a persistent instance.
+    pub stamp: Option<Stamp>,
     pub content: Option<Content>,
 }
 
@@ -39,46 +42,75 @@ impl Reading {
     }
 }
 
-pub fn instance_digest(instance: &Instance) -> Digest {
-    Digest(Md5::of(&json!([instance.weight, instance.enabled, instance.metadata]).to_string()))
+/// The digest of the values that every list shows.
+pub fn instance_digest(instance: &Instance) -> Md5 {
+    Md5::of(&json!([instance.weight, instance.enabled, instance.metadata]).to_string())
 }
 
-/// Reads a config or a persistent instance.
+/// Reads a config or a persistent instance from the server at this position.
 ///
 /// # Errors
 /// A request fails.
-pub fn read(side: &Side, item: &Item) -> Result<Reading, Fault> {
+pub fn read(sides: [&Side; 2], at: usize, item: &Item) -> Result<Reading, Fault> {
     match item {
-        Item::Config(name) => read_config(side, name),
-        Item::Instance(name, place) => {
-            let instance = side.persistent(name, place)?;
-            let version =
-                Version { digest: instance.as_ref().map(instance_digest), revision: None };
-            Ok(Reading { version, content: instance.map(Content::Instance) })
+        Item::Config(name) => {
+            read_config(sides[at], name, sides.iter().all(|it| it.reports_usage()))
         }
+        Item::Instance(name, place) => read_instance(sides[at], name, place),
         _ => Err(Fault::rejected("the bridge does not reconcile this kind of item")),
     }
 }
 
+fn read_instance(side: &Side, name: &ServiceName, place: &Place) -> Result<Reading, Fault> {
+    let mut instance = side.persistent(name, place)?;
+    let stamp = instance.as_mut().map(|it| side.read_provenance(name, it)).transpose()?.flatten();
+    let digest = instance.as_ref().map(|it| Digest {
+        content: instance_digest(it),
+        attributes: it.is_marked_down.then(|| Md5::of("unhealthy")),
+    });
+    let version = Version { digest, revision: None };
+    Ok(Reading { version, stamp, content: instance.map(Content::Instance) })
+}
+
+/// Whether both servers have the same settings for a service and one of its clusters.
+///
+/// # Errors
+/// A request fails.
+pub fn has_equal_settings(
+    sides: [&Side; 2],
+    name: &ServiceName,
+    cluster: &str,
+) -> Result<bool, Fault> {
+    let both = sides[0].settings(name)?.zip(sides[1].settings(name)?);
+    Ok(both.is_none_or(|(old, new)| {
+        old.has_settings_of(&new) && old.cluster(cluster) == new.cluster(cluster)
+    }))
+}
+
 /// Content and revision come from two requests; they match if the revision is the same before and
 /// after the content was read.
-fn read_config(side: &Side, name: &Name) -> Result<Reading, Fault> {
+fn read_config(side: &Side, name: &Name, with_usage: bool) -> Result<Reading, Fault> {
     let mut before = side.revision(name)?;
     for _ in 0..READ_ATTEMPTS {
         let (config, after) = (side.config(name)?, side.revision(name)?);
         if after == before {
             // Absence without a recorded deletion is data loss, which is no newer revision.
             let revision = if config.is_some() || after.is_deletion { after.number } else { 0 };
-            let digest = config.as_ref().map(|config| Digest(config.md5()));
+            let digest = config.as_ref().map(|config| {
+                let attributes = Some(config.attributes(with_usage)).filter(|it| !it.is_empty());
+                let attributes = attributes.map(|it| Md5::of(&json!(it).to_string()));
+                Digest { content: config.md5(), attributes }
+            });
             let version = Version { digest, revision: Some(revision) };
-            return Ok(Reading { version, content: config.map(Content::Config) });
+            return Ok(Reading { version, stamp: None, content: config.map(Content::Config) });
         }
         before = after;
     }
     Err(Fault::lost("it changes faster than it can be read"))
 }
 
-/// Makes the item on `target` equal to `source`, if it is still `replaced` there.
+/// Makes the item on the server at position `to` equal to the other one's, if it is still as in
+/// `readings`. `is_forced` also replaces an operator's override.
 ///
 /// Only the publish of a config has a server-side condition. A change between the read here and any
 /// other write is lost from the server, but not from the history of a config.
@@ -86,12 +118,18 @@ fn read_config(side: &Side, name: &Name) -> Result<Reading, Fault> {
 /// # Errors
 /// The item has changed, or a request fails. The write may have been applied.
 pub fn write(
-    [origin, target]: [&Side; 2],
+    sides: [&Side; 2],
+    to: usize,
     item: &Item,
-    source: &Reading,
-    replaced: &Reading,
+    readings: &[Reading; 2],
+    is_forced: bool,
 ) -> Result<(), Fault> {
-    if read(target, item)?.version != replaced.version {
+    let (origin, target) = (sides[1 - to], sides[to]);
+    let (source, replaced) = (&readings[1 - to], &readings[to]);
+    let current = read(sides, to, item)?;
+    // An inexact stamp also changes with the writes to other services at that address.
+    let exact = |reading: &Reading| reading.stamp.filter(|it| it.is_exact);
+    if current.version != replaced.version || exact(&current) != exact(replaced) {
         return Err(Fault::lost("it changed on the target before the write"));
     }
     match (item, &source.content) {
@@ -101,14 +139,17 @@ pub fn write(
         (Item::Config(name), None) => target.remove_config(name),
         (Item::Instance(name, _), Some(Content::Instance(instance))) => {
             // The health check of a new service is part of what clients read.
-            if target.service(name)?.is_none()
+            if target.settings(name)?.is_none()
                 && let Some(service) = origin.service(name)?
             {
                 copy_services::copy_settings(target, &service, None)?;
             }
-            target.replace_persistent(name, instance)
+            target.replace_persistent(name, instance, is_forced)
         }
-        (Item::Instance(name, place), None) => target.deregister(name, place, false),
+        (Item::Instance(name, place), None) => {
+            target.deregister(name, place, false)?;
+            target.poll_persistent(name, place, &|it| it.is_none()).map(drop)
+        }
         _ => Err(Fault::rejected("the bridge does not reconcile this kind of item")),
     }
 }

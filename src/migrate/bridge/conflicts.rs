@@ -28,7 +28,7 @@ pub struct Conflict {
     pub id: String,
     pub item: String,
     pub reason: String,
-    /// The digest on each server; `None` if the item is absent there.
+    /// The digest of the content on each server; `None` if the item is absent there.
     pub old: Option<Digest>,
     pub new: Option<Digest>,
 }

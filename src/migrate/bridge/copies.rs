@@ -56,10 +56,11 @@ pub struct Record {
     /// The copy as registered.
     copy: Instance,
     form: Form,
-    /// The server may have an override, which only another override changes.
-    has_override: bool,
-    /// The edited copy for which [`Step::Unmark`] was sent.
-    unmarked: Option<Instance>,
+    /// Another form of the copy that needs no [`Step::Unmark`]: the one for which that was sent, or
+    /// the previous registration, which a list that lags still shows.
+    accepted: Option<Instance>,
+    /// It is the first copy at this address, and has not been listed as it was registered.
+    is_new: bool,
 }
 
 pub type Records = HashMap<Place, Record>;
@@ -67,8 +68,8 @@ pub type Records = HashMap<Place, Record>;
 /// A change of a copy.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Step {
-    /// Registers a copy of `original`. With an override, weight and `enabled` still hold when the
-    /// client itself moves there.
+    /// Registers a copy of `original`, with or without its operator's override. That still holds
+    /// when the client itself moves there.
     Register {
         original: Instance,
         with_override: bool,
@@ -79,6 +80,9 @@ pub enum Step {
     /// Removes [`OWN_KEYS`] from the override of this instance. A console saves all metadata of an
     /// edited copy there, and the client that registers next would look like a copy.
     Unmark(Instance),
+    /// Gives the original the override that this copy has found at its address. Nacos shows in no
+    /// other way that an operator, and not the client that has left, set these values.
+    Inherit(Instance),
 }
 
 impl Step {
@@ -86,7 +90,8 @@ impl Step {
         let (Self::Register { original: it, .. }
         | Self::Beat(it)
         | Self::Remove(it)
-        | Self::Unmark(it)) = self;
+        | Self::Unmark(it)
+        | Self::Inherit(it)) = self;
         it
     }
 }
@@ -111,24 +116,22 @@ pub fn original(copy: &Instance) -> Instance {
     original
 }
 
+/// Whether weight and `enabled` are equal.
+fn has_state_of(one: &Instance, other: &Instance) -> bool {
+    (one.weight, one.enabled) == (other.weight, other.enabled)
+}
+
 impl Record {
     /// For a copy that an earlier run has made.
     pub fn adopted(copy: &Instance, original: Option<&Instance>) -> Self {
         let form = if copy.metadata.contains_key(TTL[0].0) { Form::Full } else { Form::MarkOnly };
-        let has_override = original.is_some_and(Instance::may_be_overridden);
-        Self { has_override, ..Self::new(Phase::Live, copy.clone(), form, 0) }
+        let is_copied = |it: &&Instance| has_state_of(it, copy);
+        let overridden = original.filter(is_copied).map(|it| it.overridden).unwrap_or_default();
+        Self::new(Phase::Live, Instance { overridden, ..copy.clone() }, form, 0)
     }
 
     fn new(phase: Phase, copy: Instance, form: Form, now_ms: u64) -> Self {
-        Self {
-            phase,
-            since_ms: now_ms,
-            beat_ms: now_ms,
-            copy,
-            form,
-            has_override: false,
-            unmarked: None,
-        }
+        Self { phase, since_ms: now_ms, beat_ms: now_ms, copy, form, accepted: None, is_new: false }
     }
 
     fn is_listed_by(&self, now_ms: u64) -> bool {
@@ -136,13 +139,27 @@ impl Record {
     }
 }
 
+fn by_place(list: &[Instance]) -> HashMap<Place, &Instance> {
+    list.iter().filter(|it| is_copy(it)).map(|it| (it.place(), it)).collect()
+}
+
+/// The copies whose weight, `enabled` or metadata an override on their server has changed.
+pub fn edited<'a>(list: &'a [Instance], records: &Records, now_ms: u64) -> Vec<&'a Instance> {
+    let is_edited = |found: &&Instance| {
+        let record = records.get(&found.place()).filter(|it| it.phase == Phase::Live);
+        let differs = |it: &Record| !original(&it.copy).has_values_of(&original(found));
+        record.is_some_and(|it| it.is_listed_by(now_ms) && differs(it))
+    };
+    list.iter().filter(|it| is_copy(it)).filter(is_edited).collect()
+}
+
 /// Drops the records of copies that the server no longer lists, once their overrides have expired.
 pub fn forget_gone(list: &[Instance], records: &mut Records, now_ms: u64) {
-    let listed: HashSet<Place> =
-        list.iter().filter(|it| is_copy(it)).map(Instance::place).collect();
+    let listed = by_place(list);
     for (place, record) in records.iter_mut().filter(|(_, it)| it.phase == Phase::Live) {
+        record.is_new &= !listed.get(place).is_some_and(|it| has_state_of(it, &record.copy));
         // The client has replaced the copy, or the server has lost it.
-        if !listed.contains(place) && record.is_listed_by(now_ms) {
+        if !listed.contains_key(place) && record.is_listed_by(now_ms) {
             (record.phase, record.since_ms) = (Phase::Removed, now_ms);
         }
     }
@@ -167,10 +184,8 @@ pub fn steps<'a>(
     side: &str,
     now_ms: u64,
 ) -> Vec<Step> {
-    let (copies, others): (Vec<_>, Vec<_>) = listed.iter().partition(|it| is_copy(it));
-    let others: HashSet<Place> = others.into_iter().map(Instance::place).collect();
-    let mut copies: HashMap<Place, &Instance> =
-        copies.into_iter().map(|it| (it.place(), it)).collect();
+    let others: HashSet<_> = listed.iter().filter(|it| !is_copy(it)).map(Instance::place).collect();
+    let mut copies = by_place(listed);
     let mut steps = Vec::new();
     // A client that is on both sides needs no copy.
     for original in originals.filter(|it| !others.contains(&it.place())) {
@@ -187,8 +202,8 @@ pub fn steps<'a>(
     steps
 }
 
-/// The step for the copy of one original. An operator's edit of the copy stays until the original
-/// changes its weight or `enabled`.
+/// The step for the copy of one original. An operator's edit of the copy stays until an operator
+/// edits the original.
 fn maintain(
     original: &Instance,
     found: Option<&Instance>,
@@ -196,21 +211,24 @@ fn maintain(
     side: &str,
     now_ms: u64,
 ) -> Option<Step> {
-    let needs_override = original.may_be_overridden() || record.is_some_and(|it| it.has_override);
+    let has_override = !original.overridden.is_empty();
     let register =
         |with_override| Some(Step::Register { original: original.clone(), with_override });
-    let Some(record) = record.filter(|it| it.phase == Phase::Live) else {
-        return register(needs_override);
+    let (Some(record), Some(found)) = (record.filter(|it| it.phase == Phase::Live), found) else {
+        return register(has_override);
     };
-    if (original.weight, original.enabled) != (record.copy.weight, record.copy.enabled) {
-        return register(needs_override);
+    if original.overridden != record.copy.overridden {
+        return register(has_override);
     }
-    let Some(found) = found else { return register(original.may_be_overridden()) };
     if !copy(original, side, record.form).has_values_of(&record.copy) {
         return register(false);
     }
+    let is_overridden = found.may_be_overridden() && !has_state_of(found, original);
+    if record.is_new && record.is_listed_by(now_ms) && is_overridden && !has_override {
+        return Some(Step::Inherit(found.clone()));
+    }
     let is_known = |it: &Instance| it.has_values_of(found);
-    let is_edited = !is_known(&record.copy) && !record.unmarked.as_ref().is_some_and(is_known);
+    let is_edited = !is_known(&record.copy) && !record.accepted.as_ref().is_some_and(is_known);
     let idle_ms = now_ms.saturating_sub(record.beat_ms);
     match (original.healthy, found.healthy) {
         _ if is_edited && record.form != Form::Unmarked && record.is_listed_by(now_ms) => {
@@ -231,16 +249,17 @@ pub fn record(records: &mut Records, step: Step, form: Option<Form>, side: &str,
     let record = records.entry(place).or_insert_with(unknown);
     if let Some(form) = form {
         let registered = Record::new(Phase::Live, copy(step.instance(), side, form), form, now_ms);
-        *record = Record { has_override: record.has_override, ..registered };
+        let previous = Some(record.copy.clone()).filter(|_| record.phase == Phase::Live);
+        let is_first = |it: &Instance| record.is_new && has_state_of(it, &registered.copy);
+        let is_new = previous.as_ref().is_none_or(is_first);
+        *record = Record { accepted: previous, is_new, ..registered };
     }
     match step {
-        Step::Register { with_override, .. } => record.has_override |= with_override,
+        Step::Register { .. } => {}
         Step::Beat(_) => record.beat_ms = now_ms,
         Step::Remove(_) => (record.phase, record.since_ms) = (Phase::Removed, now_ms),
-        Step::Unmark(found) if record.phase == Phase::Live => {
-            // Nacos creates an override for this request if there is none.
-            (record.unmarked, record.has_override) = (Some(found), true);
-        }
+        Step::Inherit(_) => record.is_new = false,
+        Step::Unmark(found) if record.phase == Phase::Live => record.accepted = Some(found),
         Step::Unmark(_) => (record.phase, record.since_ms) = (Phase::Probed, now_ms),
     }
 }

@@ -1,12 +1,12 @@
 //! Finds the configs and persistent instances that may need to be reconciled.
 
-use super::journal::Digest;
 use super::options::{Mode, Options, SIDE_NAMES};
 use super::scanner::Scanner;
 use crate::http::Fault;
 use crate::item::Item;
 use crate::side::{Namespace, PUBLIC, Side};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use nacre_shards::config::md5::Md5;
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 /// Interval of reading the namespaces and their counts.
@@ -18,7 +18,9 @@ const LIST_EVERY_MS: u64 = 300_000;
 /// The persistent instances of both servers, as the instance loop last listed them.
 #[derive(Debug, Default)]
 pub struct PersistentInstances {
-    pub digests: HashMap<Item, [Option<Digest>; 2]>,
+    pub digests: HashMap<Item, [Option<Md5>; 2]>,
+    /// By server.
+    pub unhealthy: [HashSet<Item>; 2],
     /// Changes whenever that server restarts; `None` while it is unreachable.
     pub incarnations: [Option<u64>; 2],
 }
@@ -28,7 +30,7 @@ pub struct PersistentInstances {
 pub struct Changes {
     /// Items whose cached digest has changed.
     pub listed: Vec<Item>,
-    /// Configs that differ from their cached digest.
+    /// Configs that differ from their cached digest, and instances whose health has changed.
     pub notified: Vec<Item>,
     /// The namespaces of each server, if they were read.
     pub namespaces: Option<[Vec<Namespace>; 2]>,
@@ -62,9 +64,9 @@ impl<'a> Discovery<'a> {
     }
 
     /// The cached digests of an item.
-    pub fn digests(&self, item: &Item) -> [Option<Digest>; 2] {
+    pub fn digests(&self, item: &Item) -> [Option<Md5>; 2] {
         match item {
-            Item::Config(name) => self.scanners.each_ref().map(|it| it.md5(name).map(Digest)),
+            Item::Config(name) => self.scanners.each_ref().map(|it| it.md5(name)),
             _ => self.instances.digests.get(item).copied().unwrap_or_default(),
         }
     }
@@ -89,6 +91,9 @@ impl<'a> Discovery<'a> {
         let (before, now) = (&self.instances.digests, &instances.digests);
         let changed = before.keys().chain(now.keys()).filter(|it| before.get(it) != now.get(it));
         changes.listed.extend(changed.cloned());
+        for (before, now) in self.instances.unhealthy.iter().zip(&instances.unhealthy) {
+            changes.notified.extend(before.symmetric_difference(now).cloned());
+        }
         self.instances = instances;
         Ok(changes)
     }

@@ -11,6 +11,7 @@ use super::options::SIDE_NAMES;
 use crate::http::Fault;
 use crate::item::Item;
 use crate::parallel;
+use crate::provenance::Override;
 use crate::services::{Instance, Place, ServiceName};
 use crate::side::{Generation, Side};
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -20,6 +21,10 @@ use std::sync::Arc;
 /// machine has got its address. Most take seconds; a Java client took 100 s after Nacos had been
 /// away for a minute.
 const HELD_MS: u64 = 120_000;
+
+/// How long a copy of an earlier run of the bridge waits for its original, whose server may have
+/// restarted a moment ago. It gets no heartbeats meanwhile, so it is unhealthy after 30 s in all.
+const ADOPTED_MS: u64 = 15_000;
 
 /// How long the instances of a server that does not answer are kept on the other one.
 pub const KEPT_MS: u64 = 600_000;
@@ -37,7 +42,8 @@ const SERVICES_MAX: usize = 50_000;
 #[derive(Debug, Clone)]
 struct Seen {
     instance: Instance,
-    at_ms: u64,
+    /// `None` if only a copy of an earlier run is known.
+    at_ms: Option<u64>,
 }
 
 type Known = HashMap<ServiceName, HashMap<Place, Seen>>;
@@ -52,8 +58,9 @@ struct End<'a> {
     /// Instances that are no copies, as they were when the server was last sure of them.
     known: Known,
     /// Since when it answers again. An instance that it has not listed since then may still come
-    /// back, for [`HELD_MS`].
+    /// back, for [`HELD_MS`], or for [`ADOPTED_MS`] if it has been up since the bridge started.
     since_ms: u64,
+    has_been_down: bool,
     /// Since when it does not answer.
     down_since_ms: Option<u64>,
 }
@@ -80,6 +87,8 @@ pub struct Round {
     pub connections: [Option<u64>; 2],
     /// What failed in this round.
     pub failures: Vec<String>,
+    /// Copies that an operator has edited.
+    pub unsynced: Vec<String>,
     pub persistent: Arc<PersistentInstances>,
 }
 
@@ -147,8 +156,8 @@ impl<'a> Instances<'a> {
             records: HashMap::new(),
             connections: None,
             known: Known::new(),
-            // It may have restarted a moment ago.
             since_ms: now_ms,
+            has_been_down: false,
             down_since_ms: None,
         };
         Self {
@@ -184,6 +193,7 @@ impl<'a> Instances<'a> {
         let mut lists = self.lists(now_ms);
         for at in [0, 1] {
             self.ends[at].complete(&mut lists[at], SIDE_NAMES[at], now_ms);
+            self.add_overrides(at, &mut lists[at]);
         }
         if !std::mem::replace(&mut self.has_begun, true) {
             self.adopt(&lists);
@@ -195,7 +205,50 @@ impl<'a> Instances<'a> {
             self.ends[at].learn(&lists[at], now_ms);
         }
         let (changes, refused) = self.settle(&lists, &[0, 1], now_ms);
-        Round { changes, refused, persistent: Arc::new(self.persistent(&lists)), ..self.counts() }
+        let (persistent, unsynced) =
+            (Arc::new(self.persistent(&lists)), self.edited(&lists, now_ms));
+        Round { changes, refused, persistent, unsynced, ..self.counts() }
+    }
+
+    /// Reads the overrides of the services in which an operator may have set or lifted one.
+    fn add_overrides(&mut self, at: usize, lists: &mut HashMap<ServiceName, Vec<Instance>>) {
+        let end = &self.ends[at];
+        let is_original = |it: &&Instance| it.ephemeral && !is_copy(it);
+        let may_have_one = |it: &Instance| it.may_be_overridden() || !it.overridden.is_empty();
+        let is_read = |(name, list): &(&ServiceName, &Vec<Instance>)| {
+            let known = end.known.get(*name).into_iter().flatten().map(|(_, it)| &it.instance);
+            end.side.is_nacre() && list.iter().filter(is_original).chain(known).any(may_have_one)
+        };
+        let names: Vec<_> = lists.iter().filter(is_read).map(|(name, _)| name.clone()).collect();
+        let results = parallel::each(&names, self.jobs, |name| end.side.overrides(name));
+        for (name, result) in names.iter().zip(results) {
+            match result {
+                Ok(overrides) => lists.get_mut(name).into_iter().flatten().for_each(|instance| {
+                    instance.overridden =
+                        overrides.get(&instance.place()).copied().unwrap_or_default();
+                }),
+                Err(fault) => self.failures.push(format!(
+                    "overrides of service {name} on the {} server: {fault}",
+                    SIDE_NAMES[at]
+                )),
+            }
+        }
+    }
+
+    /// Names the copies that differ from their originals because of an override.
+    fn edited(&self, lists: &Lists, now_ms: u64) -> Vec<String> {
+        let mut lines = Vec::new();
+        for (at, end) in self.ends.iter().enumerate() {
+            for (name, records) in &end.records {
+                let list = lists[at].get(name).map(Vec::as_slice).unwrap_or_default();
+                lines.extend(copies::edited(list, records, now_ms).into_iter().map(|copy| {
+                    let item = Item::Instance(name.clone(), copy.place());
+                    format!("{item}: its mirror has an override on the {} server", SIDE_NAMES[at])
+                }));
+            }
+        }
+        lines.sort();
+        lines
     }
 
     /// Takes over the copies that an earlier run of the bridge has made.
@@ -209,7 +262,7 @@ impl<'a> Instances<'a> {
                     let records = self.ends[to].records.entry(name.clone()).or_default();
                     records.insert(place.clone(), record);
                     let known = self.ends[from].known.entry(name.clone()).or_default();
-                    known.insert(place, Seen { instance: copies::original(copy), at_ms: 0 });
+                    known.insert(place, Seen { instance: copies::original(copy), at_ms: None });
                 }
             }
         }
@@ -218,11 +271,12 @@ impl<'a> Instances<'a> {
     fn persistent(&self, lists: &Lists) -> PersistentInstances {
         let incarnation = |end: &End<'_>| end.down_since_ms.is_none().then_some(end.since_ms);
         let incarnations = self.ends.each_ref().map(incarnation);
-        let mut found = PersistentInstances { digests: HashMap::new(), incarnations };
+        let mut found = PersistentInstances { incarnations, ..PersistentInstances::default() };
         for at in [0, 1] {
             for (name, list) in &lists[at] {
                 for instance in list.iter().filter(|it| !it.ephemeral) {
                     let item = Item::Instance(name.clone(), instance.place());
+                    found.unhealthy[at].extend((!instance.healthy).then(|| item.clone()));
                     found.digests.entry(item).or_default()[at] = Some(instance_digest(instance));
                 }
             }
@@ -334,7 +388,13 @@ impl<'a> Instances<'a> {
                 let originals = known.map(|(_, seen)| &seen.instance);
                 let records = self.ends[to].records.get(name).unwrap_or(&none);
                 let planned = copies::steps(originals, listed, records, SIDE_NAMES[to], now_ms);
-                steps.extend(planned.into_iter().map(|step| (to, name, step)));
+                let origin = &self.ends[1 - to];
+                let is_due = |step: &Step| {
+                    let keeps_alive = matches!(step, Step::Beat(_) | Step::Register { .. });
+                    let is_awaited = || origin.awaits(name, &step.instance().place());
+                    !(keeps_alive && self.one_since_ms.is_none() && is_awaited())
+                };
+                steps.extend(planned.into_iter().filter(is_due).map(|step| (to, name, step)));
             }
         }
         let changes = steps.iter().filter(|(.., step)| !matches!(step, Step::Beat(_))).count();
@@ -343,7 +403,7 @@ impl<'a> Instances<'a> {
         }
         let ends = &self.ends;
         let results = parallel::each(&steps, self.jobs, |(to, name, step)| {
-            execute(ends[*to].side, SIDE_NAMES[*to], name, step)
+            execute([ends[1 - *to].side, ends[*to].side], SIDE_NAMES[*to], name, step)
         });
         let mut refused = 0;
         for ((to, name, step), result) in steps.into_iter().zip(results) {
@@ -365,7 +425,7 @@ impl<'a> Instances<'a> {
 
 /// Sends a step. Returns the form of the copy if one was registered.
 fn execute(
-    side: &Side,
+    [origin, side]: [&Side; 2],
     side_name: &str,
     name: &ServiceName,
     step: &Step,
@@ -385,13 +445,18 @@ fn execute(
         Step::Register { original, with_override } => {
             let form = register(original)?;
             if *with_override {
-                side.set_override(name, original)?;
+                side.set_override(name, original, original.overridden)?;
             }
             Ok(form)
         }
         Step::Beat(original) if side.beat(name, &original.place())? => Ok(None),
         Step::Beat(original) => register(original),
         Step::Remove(copy) => side.deregister(name, &copy.place(), true).map(|()| None),
+        // nacre's overrides were copied while the client was there.
+        Step::Inherit(_) if side.is_nacre() => Ok(None),
+        Step::Inherit(copy) => {
+            origin.set_override(name, copy, Override::from_instance(copy)).map(|()| None)
+        }
         Step::Unmark(copy) => {
             side.remove_override_keys(name, &copy.place(), &OWN_KEYS).map(|()| None)
         }
@@ -413,7 +478,14 @@ impl End<'_> {
         }
     }
 
+    /// Whether the server is up, and has not listed the original of an adopted copy.
+    fn awaits(&self, name: &ServiceName, place: &Place) -> bool {
+        let seen = self.known.get(name).and_then(|known| known.get(place));
+        !self.has_been_down && seen.is_some_and(|it| it.at_ms.is_none())
+    }
+
     fn lost(&mut self, now_ms: u64) {
+        self.has_been_down = true;
         let since = *self.down_since_ms.get_or_insert(now_ms);
         if now_ms >= since + KEPT_MS {
             self.known.clear();
@@ -445,14 +517,16 @@ impl End<'_> {
             // A server that has ended in this round may have answered with its next run's empty
             // lists.
             if self.down_since_ms.is_none() {
-                let is_over = now_ms >= self.since_ms + HELD_MS;
+                let held_ms = if self.has_been_down { HELD_MS } else { ADOPTED_MS };
+                let is_over = now_ms >= self.since_ms + held_ms;
                 known.retain(|place, seen| {
-                    let may_come_back = !is_over && seen.at_ms < self.since_ms;
+                    let may_come_back = !is_over && seen.at_ms < Some(self.since_ms);
                     may_come_back || places.contains(place)
                 });
             }
-            let seen =
-                |one: &&Instance| (one.place(), Seen { instance: (*one).clone(), at_ms: now_ms });
+            let seen = |one: &&Instance| {
+                (one.place(), Seen { instance: (*one).clone(), at_ms: Some(now_ms) })
+            };
             known.extend(own.iter().map(seen));
             if known.is_empty() {
                 self.known.remove(name);
@@ -487,6 +561,7 @@ mod tests {
             enabled: true,
             ephemeral: true,
             metadata: [(MARK.to_owned(), side.to_owned())].into(),
+            ..Instance::default()
         };
         let lists = |marks: [&str; 2]| marks.map(|it| [(name.clone(), vec![marked(it)])].into());
         assert!(!is_one(&lists(["old", "new"])));

@@ -3,7 +3,8 @@
 use crate::configs::hex;
 use crate::item::Item;
 use crate::state::{StateDirectory, StateError};
-use nacre_reconcile::{Baseline, ClusterId};
+use nacre_reconcile::instance::Registrations;
+use nacre_reconcile::{Baseline, ClusterId, Observation, Replica, Version};
 use nacre_shards::config::md5::Md5;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
@@ -14,22 +15,40 @@ const FILE: &str = "baseline.v1.jsonl";
 /// Superseded records, beyond one for each item, at which the file is rewritten.
 const SUPERSEDED_MAX: usize = 1_024;
 
-/// The md5 of a config's stored content, or of a persistent instance's values.
+/// Identifies the value of an item. Serialized as `CONTENT` or `CONTENT+ATTRIBUTES`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
-pub struct Digest(pub Md5);
+pub struct Digest {
+    /// The md5 of what lists show: a config's stored content, or a persistent instance's values.
+    pub content: Md5,
+    /// The md5 of a config's attributes, or of an instance's manual health; `None` if none is set.
+    pub attributes: Option<Md5>,
+}
+
+impl From<Md5> for Digest {
+    fn from(content: Md5) -> Self {
+        Self { content, attributes: None }
+    }
+}
 
 impl From<Digest> for String {
     fn from(digest: Digest) -> Self {
-        hex(digest.0)
+        let parts = std::iter::once(digest.content).chain(digest.attributes);
+        parts.map(hex).collect::<Vec<_>>().join("+")
     }
 }
 
 impl TryFrom<String> for Digest {
     type Error = &'static str;
 
-    fn try_from(hex: String) -> Result<Self, Self::Error> {
-        Md5::parse(&hex).map(Self).ok_or("invalid digest")
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        let parse = |hex| Md5::parse(hex).ok_or("invalid digest");
+        match text.split_once('+') {
+            None => parse(&text).map(Self::from),
+            Some((content, attributes)) => {
+                Ok(Self { content: parse(content)?, attributes: Some(parse(attributes)?) })
+            }
+        }
     }
 }
 
@@ -39,6 +58,28 @@ pub struct Entry {
     /// The cluster id of the old server, if it is a nacre too.
     pub old_cluster: Option<ClusterId>,
     pub baseline: Baseline<Digest>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub registrations: Registrations,
+}
+
+fn is_default(registrations: &Registrations) -> bool {
+    *registrations == Registrations::default()
+}
+
+/// Earlier releases recorded no attributes. A side that is still at the recorded revision has them.
+pub fn with_attributes(
+    baseline: &Baseline<Digest>,
+    seen: &Observation<Digest>,
+) -> Baseline<Digest> {
+    let unchanged = |side| {
+        let Version { digest, revision } = *seen.version(side);
+        let is_recorded = |it: &Digest| baseline.digest == Some(it.content.into());
+        digest
+            .filter(is_recorded)
+            .filter(|_| revision.is_some() && revision == baseline.revision(side))
+    };
+    let digest = unchanged(Replica::Local).or(unchanged(Replica::Remote)).or(baseline.digest);
+    Baseline { digest, ..baseline.clone() }
 }
 
 /// The baselines of all items.

@@ -33,7 +33,7 @@ pub fn check(
     let has_held = |side: Replica, digest: Digest| {
         let since = settled.revision(side);
         match seen.version(side).revision > since {
-            true => sides[index(side)].has_held(name, digest.0, since.unwrap_or(0)),
+            true => sides[index(side)].has_held(name, digest.content, since.unwrap_or(0)),
             false => Ok(false),
         }
     };
@@ -41,7 +41,8 @@ pub fn check(
     if !has_held(source, replaced)? {
         return Ok(Some(Conflict::RolledBack(source)));
     }
-    let written = seen.version(source).digest;
+    // History rows are compared by content, so they say nothing about a change of attributes.
+    let written = seen.version(source).digest.filter(|it| it.content != replaced.content);
     let was_reverted = written.map(|digest| has_held(target, digest)).transpose()?;
     Ok((was_reverted == Some(true)).then_some(Conflict::BothChanged))
 }

@@ -25,6 +25,11 @@ impl Status<'_> {
         self.stored.failures.iter().chain(&self.round.failures)
     }
 
+    /// Differences that the bridge leaves to the operator.
+    pub fn unsynced(&self) -> impl Iterator<Item = &String> {
+        self.stored.unsynced.iter().chain(&self.round.unsynced)
+    }
+
     pub fn line(&self) -> String {
         let Self { round, stored, lag_ms, .. } = self;
         if round.is_one {
@@ -50,7 +55,8 @@ impl Status<'_> {
             (stored.paused_deletions, "DELETIONS PAUSED"),
             (self.failures().count(), "FAILURES"),
             (stored.skipped.len(), "not copied in this mode"),
-            (stored.unrecorded, "without a baseline"),
+            (self.unsynced().count(), "differ and are not synchronized"),
+            (stored.unrecorded, "not compared yet"),
         ] {
             if count > 0 {
                 let _ = write!(line, "; {count} {what}");
@@ -93,6 +99,9 @@ impl Status<'_> {
             "resolve_command": self.resolve_command,
             "failure_count": self.failures().count(),
             "failures": self.failures().take(LISTED_MAX).collect::<Vec<_>>(),
+            "unsynced_count": self.unsynced().count(),
+            "unsynced": self.unsynced().take(LISTED_MAX).collect::<Vec<_>>(),
+            "not_compared": super::NOT_COMPARED,
             "skipped_count": stored.skipped.len(),
             "skipped": stored.skipped.iter().take(LISTED_MAX).collect::<Vec<_>>(),
         })
@@ -112,6 +121,7 @@ impl Status<'_> {
             ("paused_deletions", "Deletions awaiting confirmation", stored.paused_deletions),
             ("failures", "Items and namespaces that fail to sync", self.failures().count()),
             ("differing", "Configs and persistent instances that differ", stored.differing),
+            ("unsynced", "Differences that are not synchronized", self.unsynced().count()),
             ("stalled", "1 while configs are not compared", stored.waits_for.is_some().into()),
         ] {
             head(&mut text, name, help);

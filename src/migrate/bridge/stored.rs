@@ -1,20 +1,24 @@
 //! Reconciles what the servers store, configs and persistent instances, against their baselines.
 
+mod observed;
 mod plan;
 
 use super::access::{self, Reading};
 use super::conflicts::{self, Conflict, ConflictList};
 use super::discovery::{Discovery, PersistentInstances};
 use super::journal::{Digest, Entry, Journal};
-use super::lineage;
 use super::options::{Mode, Options, REPLICAS, SIDE_NAMES, index};
+use super::sweep::Sweep;
 use crate::http::Fault;
 use crate::item::Item;
 use crate::parallel;
+use crate::services::ServiceName;
 use crate::side::{Namespace, Side};
 use crate::state::{StateDirectory, StateError, write_record};
-use nacre_reconcile::{Baseline, ClusterId, Observation, Replica};
-use plan::{Evidence, Plan};
+use nacre_reconcile::instance::Registrations;
+use nacre_reconcile::{Baseline, ClusterId, Replica};
+use observed::{Observed, Write};
+use plan::{Authority, Evidence, Plan};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::fmt;
@@ -73,13 +77,17 @@ pub struct Report {
     pub removed: [u64; 2],
     /// Items that differ, for any reason.
     pub differing: usize,
-    /// Items that are equal and have no baseline yet.
+    /// Items that the lists show as equal, and that have not been read yet.
     pub unrecorded: usize,
     pub conflicts: Vec<Conflict>,
     pub paused_deletions: usize,
     pub failures: Vec<String>,
     /// Changes that the mode, or a dry run, does not copy.
     pub skipped: Vec<String>,
+    /// Those of them that leave the servers in another state than the options ask for.
+    pub unmet: usize,
+    /// Differences in what the bridge does not synchronize.
+    pub unsynced: Vec<String>,
     /// Why nothing is compared now.
     pub waits_for: Option<String>,
     /// Both addresses lead to the new server.
@@ -90,7 +98,10 @@ pub struct Report {
 enum Cause {
     Conflict(Conflict),
     Failure(String),
-    Skipped(String),
+    Skipped {
+        write: String,
+        is_unmet: bool,
+    },
     /// It is read again before anything is decided.
     Unconfirmed,
 }
@@ -101,42 +112,6 @@ struct Problem {
     seen: Option<(String, u64)>,
     delay_ms: u64,
     due_ms: u64,
-}
-
-/// An item as read from the old and the new server.
-struct Observed {
-    item: Item,
-    id: String,
-    readings: [Reading; 2],
-    seen: Observation<Digest>,
-    /// What [`lineage::check`] has found.
-    lineage_conflict: Option<nacre_reconcile::Conflict>,
-}
-
-/// A planned write.
-struct Write {
-    observed: Observed,
-    target: Replica,
-    /// A user has asked for it.
-    is_confirmed: bool,
-}
-
-impl Write {
-    fn is_deletion(&self) -> bool {
-        self.observed.seen.version(self.target.other()).digest.is_none()
-    }
-
-    fn action(&self) -> &'static str {
-        match self.observed.seen.version(self.target).digest {
-            _ if self.is_deletion() => "delete",
-            Some(_) => "update",
-            None => "create",
-        }
-    }
-
-    fn describe(&self) -> String {
-        format!("{} on the {} server", self.action(), SIDE_NAMES[index(self.target)])
-    }
 }
 
 /// The reconciler of both servers.
@@ -150,8 +125,11 @@ pub struct Stored<'a> {
     clusters: Option<[Option<ClusterId>; 2]>,
     /// Namespaces and persistent instances that an import has copied.
     imported: BTreeSet<Item>,
-    /// Items to read: those that differ, then those that only need a baseline.
+    /// Items to read: those that differ, then those that the lists show as equal.
     queues: [BTreeSet<Item>; 2],
+    sweep: Sweep,
+    /// Services and clusters whose settings differ.
+    other_settings: BTreeSet<(ServiceName, String)>,
     problems: BTreeMap<Item, Problem>,
     /// Persistent instances that matched their baseline on each server since it last started.
     watched: [HashSet<Item>; 2],
@@ -182,6 +160,8 @@ impl<'a> Stored<'a> {
             clusters: None,
             imported: BTreeSet::new(),
             queues: Default::default(),
+            sweep: Sweep::default(),
+            other_settings: BTreeSet::new(),
             problems: BTreeMap::new(),
             watched: Default::default(),
             saved: (None, paused.clone()),
@@ -207,11 +187,14 @@ impl<'a> Stored<'a> {
         if self.report.is_one_server {
             return Ok(());
         }
+        let mut batch = BTreeSet::new();
         if now_ms >= self.scan_due_ms || self.clusters != Some(clusters) {
             self.scan(clusters, instances, now_ms)?;
             self.scan_due_ms = now_ms + SCAN_EVERY_MS;
+            let swept = self.sweep.next(&self.journal, self.options.mode != Mode::InstancesOnly);
+            batch.extend(swept.into_iter().filter(|item| !self.problems.contains_key(item)));
         }
-        let batch: Vec<Item> = self.queues.iter().flatten().take(BATCH_ITEMS).cloned().collect();
+        batch.extend(self.queues.iter().flatten().take(BATCH_ITEMS).cloned());
         if !batch.is_empty() {
             self.reconcile(batch, clusters, now_ms)?;
         }
@@ -240,11 +223,18 @@ impl<'a> Stored<'a> {
         report.unrecorded = self.queues[1].len();
         report.paused_deletions = self.paused.len();
         report.failures.extend(self.discovery.failures.values().cloned());
+        report.unsynced.extend(self.other_settings.iter().map(|(name, cluster)| {
+            let text = format!("settings of service {name} or its cluster {cluster}");
+            nacre_runtime::escape::line(&text).to_string()
+        }));
         for (item, problem) in &self.problems {
             match &problem.cause {
                 Cause::Conflict(conflict) => report.conflicts.push(conflict.clone()),
                 Cause::Failure(error) => report.failures.push(format!("{item}: {error}")),
-                Cause::Skipped(write) => report.skipped.push(format!("{item}: {write}")),
+                Cause::Skipped { write, is_unmet } => {
+                    report.skipped.push(format!("{item}: {write}"));
+                    report.unmet += usize::from(*is_unmet);
+                }
                 Cause::Unconfirmed => {}
             }
         }
@@ -265,7 +255,21 @@ impl<'a> Stored<'a> {
     }
 
     fn record(&mut self, item: &Item, baseline: Baseline<Digest>) {
-        self.journal.put(item, Entry { old_cluster: self.old_cluster(), baseline });
+        self.record_with(item, baseline, self.registrations(item));
+    }
+
+    fn record_with(
+        &mut self,
+        item: &Item,
+        baseline: Baseline<Digest>,
+        registrations: Registrations,
+    ) {
+        self.journal.put(item, Entry { old_cluster: self.old_cluster(), baseline, registrations });
+    }
+
+    fn registrations(&self, item: &Item) -> Registrations {
+        let entry = self.valid_baseline(item).and(self.journal.get(item));
+        entry.map(|it| it.registrations).unwrap_or_default()
     }
 
     /// The baseline of an item, if it was recorded for these two servers.
@@ -289,7 +293,7 @@ impl<'a> Stored<'a> {
             self.imported =
                 items.filter(|it| matches!(it, Item::Instance(..) | Item::Namespace(_))).collect();
         }
-        self.watch(&instances);
+        self.notice_restarts(instances.incarnations);
         let mut changes = self.discovery.scan(instances.clone(), now_ms)?;
         self.clusters = Some(clusters);
         if is_new {
@@ -311,7 +315,7 @@ impl<'a> Stored<'a> {
             let baseline = self.valid_baseline(&item).filter(|it| it.pending.is_none());
             if old != new || self.problems.contains_key(&item) {
                 self.queues[0].insert(item);
-            } else if baseline.is_none_or(|baseline| baseline.digest != old) {
+            } else if is_new || baseline.is_none_or(|it| it.digest.map(|it| it.content) != old) {
                 self.queues[1].insert(item);
             }
         }
@@ -322,17 +326,14 @@ impl<'a> Stored<'a> {
         self.queue_problems(now_ms)
     }
 
-    /// Updates [`Self::watched`] from the latest lists.
-    fn watch(&mut self, instances: &PersistentInstances) {
-        for (at, incarnation) in instances.incarnations.into_iter().enumerate() {
+    /// A server that has restarted may have been restored, so its instances are read again. That
+    /// includes deleted ones, which no list has.
+    fn notice_restarts(&mut self, incarnations: [Option<u64>; 2]) {
+        for (at, incarnation) in incarnations.into_iter().enumerate() {
             if incarnation != self.discovery.instances.incarnations[at] {
                 self.watched[at].clear();
-            }
-            for (item, digests) in instances.digests.iter().filter(|_| incarnation.is_some()) {
-                let matches = self.valid_baseline(item).is_some_and(|it| it.digest == digests[at]);
-                if matches && !self.watched[at].contains(item) {
-                    self.watched[at].insert(item.clone());
-                }
+                let instances = self.journal.items().filter(|it| matches!(it, Item::Instance(..)));
+                self.queues[1].extend(instances.filter(|_| incarnation.is_some()).cloned());
             }
         }
     }
@@ -391,7 +392,7 @@ impl<'a> Stored<'a> {
 
     fn reconcile(
         &mut self,
-        batch: Vec<Item>,
+        batch: BTreeSet<Item>,
         clusters: [Option<ClusterId>; 2],
         now_ms: u64,
     ) -> Result<(), RoundError> {
@@ -421,10 +422,8 @@ impl<'a> Stored<'a> {
     }
 
     fn decide(&mut self, observed: Observed, now_ms: u64) -> Option<Write> {
-        let Observed { item, id, readings, seen, lineage_conflict } = &observed;
-        for (at, reading) in readings.iter().enumerate() {
-            self.cache(at, item, reading);
-        }
+        self.learn(&observed);
+        let Observed { item, id, readings, seen, lineage_conflict, .. } = &observed;
         let first_seen = self.problems.get(item).and_then(|problem| problem.seen.as_ref());
         let evidence = Evidence {
             entry: self.journal.get(item),
@@ -439,12 +438,16 @@ impl<'a> Stored<'a> {
         let cause = match plan::plan(item, readings, seen, &evidence, self.options) {
             Plan::InSync => {
                 let previous = evidence.entry.filter(|it| it.old_cluster == evidence.old_cluster);
-                self.record(item, seen.in_sync(previous.map(|it| &it.baseline)));
+                let previous = previous.map(|it| &it.baseline);
+                let pending = previous.and_then(|it| it.pending.as_ref()).map(|it| it.target);
+                let stamp = |side| readings[index(side)].stamp;
+                let registrations = self.registrations(item).in_sync(pending, &stamp);
+                self.record_with(item, seen.in_sync(previous), registrations);
                 self.settle(item);
                 return None;
             }
-            Plan::Write { target, is_confirmed } => {
-                let write = Write { observed, target, is_confirmed };
+            Plan::Write { target, authority } => {
+                let write = Write { observed, target, authority };
                 if self.options.mode.writes_to(target) {
                     return Some(write);
                 }
@@ -458,28 +461,58 @@ impl<'a> Stored<'a> {
         None
     }
 
+    /// Updates what is known about an item, whatever is decided for it.
+    fn learn(&mut self, observed: &Observed) {
+        let Observed { item, readings, baseline, .. } = observed;
+        for (at, reading) in readings.iter().enumerate() {
+            self.cache(at, item, reading);
+            let is_baseline =
+                |it: &Baseline<_>| it.pending.is_none() && it.digest == reading.version.digest;
+            if baseline.as_ref().is_some_and(is_baseline) {
+                self.watch(at, item);
+            }
+        }
+        if let Some(baseline) = baseline {
+            self.record(item, baseline.clone());
+        }
+        if let Item::Instance(name, (.., cluster)) = item {
+            let key = (name.clone(), cluster.clone());
+            match observed.has_other_settings {
+                true => self.other_settings.insert(key),
+                false => self.other_settings.remove(&key),
+            };
+        }
+    }
+
+    /// Notes that an item equals its baseline on one server.
+    fn watch(&mut self, at: usize, item: &Item) {
+        if matches!(item, Item::Instance(..)) && self.discovery.instances.incarnations[at].is_some()
+        {
+            self.watched[at].insert(item.clone());
+        }
+    }
+
     fn cache(&mut self, at: usize, item: &Item, reading: &Reading) {
         if let Item::Config(name) = item {
-            self.discovery.scanners[at].update(name, reading.version.digest.map(|it| it.0));
+            self.discovery.scanners[at].update(name, reading.version.digest.map(|it| it.content));
         }
     }
 
     fn settle(&mut self, item: &Item) {
         self.problems.remove(item);
         self.paused.remove(item);
-        for (watched, incarnation) in
-            self.watched.iter_mut().zip(self.discovery.instances.incarnations)
-        {
-            if matches!(item, Item::Instance(..)) && incarnation.is_some() {
-                watched.insert(item.clone());
-            }
-        }
+        self.watch(0, item);
+        self.watch(1, item);
     }
 
     fn skip(&mut self, write: &Write, now_ms: u64) {
         let Observed { item, id, .. } = &write.observed;
         self.paused.remove(item);
-        self.postpone(item, Cause::Skipped(write.describe()), Some(id), now_ms);
+        // What only the target of a one-way mode has is no difference, unless all was to be equal.
+        let is_missed = write.observed.seen.version(write.target).digest.is_some();
+        let is_unmet =
+            !self.options.mode.writes_to(write.target) && (is_missed || self.options.overwrite);
+        self.postpone(item, Cause::Skipped { write: write.describe(), is_unmet }, Some(id), now_ms);
     }
 
     /// Records why an item is not in sync, and when to read it again.
@@ -497,7 +530,8 @@ impl<'a> Stored<'a> {
     /// Turns unconfirmed deletions into conflicts if there are too many, or others wait already.
     fn pause_mass_deletion(&mut self, writes: &mut Vec<Write>, now_ms: u64) {
         self.deleted_ms.retain(|ms| now_ms < ms + DELETION_WINDOW_MS);
-        let is_counted = |write: &Write| write.is_deletion() && !write.is_confirmed;
+        let is_counted =
+            |write: &Write| write.is_deletion() && write.authority != Authority::Request;
         let count = writes.iter().filter(|write| is_counted(write)).count();
         if self.paused.is_empty() && self.deleted_ms.len() + count <= self.options.deletions_max {
             self.deleted_ms.extend(std::iter::repeat_n(now_ms, count));
@@ -530,8 +564,8 @@ impl<'a> Stored<'a> {
         let sides = self.sides;
         let results = parallel::each(&writes, self.options.jobs, |write| {
             let (Observed { item, readings, .. }, to) = (&write.observed, index(write.target));
-            access::write([sides[1 - to], sides[to]], item, &readings[1 - to], &readings[to])?;
-            Ok::<_, Fault>(access::read(sides[to], item).ok())
+            access::write(sides, to, item, readings, write.authority != Authority::Baseline)?;
+            Ok::<_, Fault>(access::read(sides, to, item).ok())
         });
         for (write, result) in writes.iter().zip(results) {
             let Observed { item, id, .. } = &write.observed;
@@ -548,18 +582,33 @@ impl<'a> Stored<'a> {
 
     /// Records an acknowledged write.
     fn written(&mut self, write: &Write, read_back: Option<&Reading>) {
-        let (Observed { item, seen, .. }, at) = (&write.observed, index(write.target));
+        let (Observed { item, seen, readings, .. }, at) = (&write.observed, index(write.target));
         // A closed pipe must not stop the bridge.
         let _ = writeln!(io::stdout(), "{item}: {}", write.describe());
         let counts =
             if write.is_deletion() { &mut self.report.removed } else { &mut self.report.copied };
         counts[at] += 1;
         let source = seen.version(write.target.other());
+        // The server has stored other attributes, such as a type that it knows. They must not be
+        // copied back as a user's change, so the write stays pending and becomes a conflict.
+        let content = |digest: Option<Digest>| digest.map(|it| it.content);
+        let is_altered = |it: &Reading| {
+            it.version != *seen.version(write.target)
+                && content(it.version.digest) == content(source.digest)
+        };
         if let Some(reading) = read_back.filter(|it| it.version.digest == source.digest) {
-            self.record(item, seen.after_write(write.target, reading.version.revision));
+            let (target, source) = (write.target, readings[1 - at].stamp);
+            let registrations = self.registrations(item).after_write(target, source, reading.stamp);
+            self.record_with(
+                item,
+                seen.after_write(target, reading.version.revision),
+                registrations,
+            );
             self.cache(at, item, reading);
             self.settle(item);
-        } else if let replaced @ Some(_) = seen.version(write.target).revision {
+        } else if let replaced @ Some(_) = seen.version(write.target).revision
+            && !read_back.is_some_and(is_altered)
+        {
             // A stale read still has the replaced revision; a user's next change has a higher one.
             // An instance has no revision to tell them apart, so its write stays pending.
             self.record(item, seen.after_write(write.target, replaced));
@@ -584,42 +633,11 @@ impl<'a> Stored<'a> {
             list.save(self.directory)?;
             self.saved.0 = Some(list);
         }
-        let open = self.problems.values().filter(|it| !matches!(it.cause, Cause::Skipped(_)));
+        let open = self.problems.values().filter(|it| !matches!(it.cause, Cause::Skipped { .. }));
         let ids: HashSet<_> = open.filter_map(|it| Some(&it.seen.as_ref()?.0)).collect();
         for (id, keep) in self.requests.extract_if(|id, _| !ids.contains(id)) {
             conflicts::remove_request(self.directory, &id, keep)?;
         }
         Ok(())
-    }
-}
-
-impl Observed {
-    /// Reads an item from both servers. `baseline` is its valid baseline.
-    fn read(
-        sides: [&Side; 2],
-        item: &Item,
-        cluster: ClusterId,
-        baseline: Option<&Baseline<Digest>>,
-    ) -> Result<Self, Fault> {
-        let readings = [access::read(sides[0], item)?, access::read(sides[1], item)?];
-        let [remote, local] = readings.each_ref().map(|it| it.version.clone());
-        let seen = Observation { cluster, local, remote };
-        let lineage_conflict = match (item, baseline) {
-            (Item::Config(name), Some(baseline)) => lineage::check(sides, name, baseline, &seen)?,
-            _ => None,
-        };
-        let id = conflicts::id(item, &seen);
-        Ok(Self { item: item.clone(), id, readings, seen, lineage_conflict })
-    }
-
-    fn conflict(&self, reason: String) -> Cause {
-        let (old, new) = (self.seen.remote.digest, self.seen.local.digest);
-        Cause::Conflict(Conflict {
-            id: self.id.clone(),
-            item: self.item.to_string(),
-            reason,
-            old,
-            new,
-        })
     }
 }

@@ -1,4 +1,5 @@
 use super::*;
+use crate::provenance::Override;
 
 fn instance(port: u64) -> Instance {
     Instance {
@@ -10,6 +11,7 @@ fn instance(port: u64) -> Instance {
         enabled: true,
         ephemeral: true,
         metadata: [("a".to_owned(), "b".to_owned())].into(),
+        ..Instance::default()
     }
 }
 
@@ -28,6 +30,7 @@ fn round(
     listed: &[Instance],
     now_ms: u64,
 ) -> Vec<Step> {
+    forget_gone(listed, records, now_ms);
     let planned = steps(originals.iter().copied(), listed, records, "new", now_ms);
     for step in &planned {
         let form = matches!(step, Step::Register { .. }).then_some(Form::Full);
@@ -69,20 +72,36 @@ fn a_copy_follows_health() {
 }
 
 #[test]
-fn offline_is_copied_and_lifted_as_an_override() {
+fn only_an_operators_values_are_copied_as_an_override() {
     let (one, records) = (instance(1), &mut Records::new());
-    let offline = Instance { enabled: false, ..instance(1) };
-    assert_eq!(round(records, &[&offline], &[], 0), register(&offline, true));
-    assert_eq!(round(records, &[&one], &[full(&offline)], 1), register(&one, true));
+    let drained = Instance { enabled: false, weight: 5.0, ..instance(1) };
+    assert_eq!(round(records, &[&drained], &[], 0), register(&drained, false));
+    assert_eq!(round(records, &[&one], &[full(&drained)], 1), register(&one, false));
+    assert_eq!(round(records, &[&one], &[full(&drained)], 1 + LIST_LAG_MS), [], "the list lags");
+
+    let edited = |it: &Instance| Instance { overridden: Override::from_instance(it), ..it.clone() };
+    let (offline, online, now_ms) = (edited(&drained), edited(&one), 2 * LIST_LAG_MS);
+    assert_eq!(round(records, &[&offline], &[full(&one)], now_ms), register(&offline, true));
+    assert_eq!(round(records, &[&online], &[full(&offline)], now_ms), register(&online, true));
 }
 
 #[test]
-fn an_edit_of_a_copy_stays_and_loses_the_mark() {
+fn an_override_that_a_client_left_behind_follows_it() {
     let (one, records) = (instance(1), &mut Records::new());
-    let edited = [Instance { weight: 5.0, ..full(&one) }];
+    let offline = [Instance { enabled: false, ..full(&one) }];
     round(records, &[&one], &[], 0);
-    assert_eq!(round(records, &[&one], &edited, LIST_LAG_MS), [Step::Unmark(edited[0].clone())]);
-    assert_eq!(round(records, &[&one], &edited, 2 * LIST_LAG_MS), []);
+    assert_eq!(round(records, &[&one], &offline, LIST_LAG_MS), [Step::Inherit(offline[0].clone())]);
+}
+
+#[test]
+fn an_edit_of_a_copy_stays_is_reported_and_loses_the_mark() {
+    let (one, records) = (instance(1), &mut Records::new());
+    let listed = [Instance { weight: 5.0, ..full(&one) }];
+    round(records, &[&one], &[], 0);
+    round(records, &[&one], &[full(&one)], 1);
+    assert_eq!(round(records, &[&one], &listed, LIST_LAG_MS), [Step::Unmark(listed[0].clone())]);
+    assert_eq!(round(records, &[&one], &listed, 2 * LIST_LAG_MS), []);
+    assert_eq!(edited(&listed, records, 2 * LIST_LAG_MS), [&listed[0]]);
 }
 
 #[test]

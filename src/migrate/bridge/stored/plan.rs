@@ -5,6 +5,7 @@ use crate::bridge::journal::{Digest, Entry};
 use crate::bridge::options::{Options, SIDE_NAMES, index};
 use crate::configs::REPLAY_USER;
 use crate::item::Item;
+use nacre_reconcile::instance::{self, Ambiguity};
 use nacre_reconcile::{ClusterId, Conflict, Decision, Observation, Replica, decide};
 
 pub const MASS_DELETION: &str = "paused: more deletions than --max-deletions allows";
@@ -27,11 +28,22 @@ pub struct Evidence<'a> {
     pub request: Option<Replica>,
 }
 
+/// Why a write is allowed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Authority {
+    /// The baseline shows that it loses nothing.
+    Baseline,
+    /// `--conflict overwrite`.
+    Overwrite,
+    /// `nacre bridge-resolve`.
+    Request,
+}
+
 pub enum Plan {
     InSync,
     Write {
         target: Replica,
-        is_confirmed: bool,
+        authority: Authority,
     },
     Conflict(String),
     /// The observation may be a stale read.
@@ -49,33 +61,39 @@ pub fn plan(
         return Plan::InSync;
     }
     if let Some(keep) = evidence.request {
-        return Plan::Write { target: keep.other(), is_confirmed: true };
+        return Plan::Write { target: keep.other(), authority: Authority::Request };
     }
     let is_replayed =
         |side| readings[index(side)].config().is_some_and(|it| it.user == REPLAY_USER);
     let winner = options.mode.winner();
     let target = match is_replayed(Replica::Local) || is_replayed(Replica::Remote) {
         true => Err("an import is running or was interrupted; run it again".to_owned()),
-        false => target(item, seen, evidence),
+        false => target(item, readings, seen, evidence),
     };
-    let (target, needs_second_read) = match target {
-        // Lists of instances lag behind writes, and have no revision that would show it.
-        Ok(target) => (target, matches!(item, Item::Instance(..))),
-        Err(_) if options.overwrite && !is_replayed(winner) => (winner.other(), true),
-        Err(reason) => return Plan::Conflict(reason),
+    let may_overwrite = options.overwrite && !is_replayed(winner);
+    // A one-way mode reverts the other server's changes, but keeps what only that server has.
+    let is_reverted =
+        |target| !options.mode.writes_to(target) && seen.version(winner).digest.is_some();
+    let (target, authority) = match target {
+        Ok(target) if !may_overwrite || !is_reverted(target) => (target, Authority::Baseline),
+        Err(reason) if !may_overwrite => return Plan::Conflict(reason),
+        _ => (winner.other(), Authority::Overwrite),
     };
+    // Lists of instances lag behind writes, and have no revision that would show it.
+    let needs_second_read = authority == Authority::Overwrite || matches!(item, Item::Instance(..));
     if evidence.is_paused && seen.version(target.other()).digest.is_none() {
         Plan::Conflict(MASS_DELETION.to_owned())
     } else if needs_second_read && !evidence.is_stable {
         Plan::ReadAgain
     } else {
-        Plan::Write { target, is_confirmed: false }
+        Plan::Write { target, authority }
     }
 }
 
 /// The server to write to, or the reason of the conflict. The versions differ.
 fn target(
     item: &Item,
+    readings: &[Reading; 2],
     seen: &Observation<Digest>,
     evidence: &Evidence<'_>,
 ) -> Result<Replica, String> {
@@ -88,10 +106,26 @@ fn target(
             None => Decision::Copy { to: Replica::Remote },
             Some(_) => Decision::Conflict(Conflict::RolledBack(Replica::Remote)),
         },
+        Some(entry) if matches!(item, Item::Instance(..)) => {
+            let evidence = |side| instance::Evidence {
+                stamp: readings[index(side)].stamp,
+                is_watched: evidence.is_watched[index(side)],
+            };
+            instance::decide(Some(&entry.baseline), &entry.registrations, seen, &evidence)
+                .map_err(ambiguity)?
+        }
         entry => decide(entry.map(|it| &it.baseline), seen),
     };
+    let content = |side| seen.version(side).digest.map(|it| it.content);
     let target = match evidence.lineage_conflict.map_or(decision, Decision::Conflict) {
         Decision::Copy { to: target } | Decision::Delete { from: target } => target,
+        Decision::Conflict(_) if content(Replica::Local) == content(Replica::Remote) => {
+            let attributes = match item {
+                Item::Config(_) => "type, tags, description or another attribute",
+                _ => "manually set health",
+            };
+            return Err(format!("the {attributes} differs, and the baseline cannot resolve that"));
+        }
         Decision::Conflict(Conflict::RolledBack(side)) => {
             let side = SIDE_NAMES[index(side)];
             return Err(format!("the {side} server was restored, lost data or was edited in SQL"));
@@ -105,11 +139,20 @@ fn target(
         let side = SIDE_NAMES[index(target)];
         return Err(format!("deleted on the {side} server before a baseline existed"));
     }
-    let source = index(target.other());
-    let replaces_instance = matches!(item, Item::Instance(..)) && replaced.digest.is_some();
-    if replaces_instance && !evidence.is_watched[source] {
-        let side = SIDE_NAMES[source];
-        return Err(format!("changed on the {side} server while it or the bridge was down"));
-    }
     Ok(target)
+}
+
+fn ambiguity(ambiguity: Ambiguity) -> String {
+    let name = |side| SIDE_NAMES[index(side)];
+    match ambiguity {
+        Ambiguity::Unwatched(side) => {
+            format!("changed on the {} server while it or the bridge was down", name(side))
+        }
+        Ambiguity::Registered(side) => {
+            format!("also registered or overridden on the {} server", name(side))
+        }
+        Ambiguity::Unreported(side) => {
+            format!("the {} server does not report whether a client has moved there", name(side))
+        }
+    }
 }

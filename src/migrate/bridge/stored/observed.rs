@@ -1,0 +1,100 @@
+//! One item as it was read from both servers, and the write that is planned for it.
+
+use super::Cause;
+use super::plan::Authority;
+use crate::bridge::access::{self, Reading};
+use crate::bridge::conflicts::{self, Conflict};
+use crate::bridge::journal::{self, Digest};
+use crate::bridge::lineage;
+use crate::bridge::options::{SIDE_NAMES, index};
+use crate::http::Fault;
+use crate::item::Item;
+use crate::side::Side;
+use nacre_reconcile::{Baseline, ClusterId, Observation, Replica};
+
+/// An item as read from the old and the new server.
+pub struct Observed {
+    pub item: Item,
+    pub id: String,
+    pub readings: [Reading; 2],
+    pub seen: Observation<Digest>,
+    /// What [`lineage::check`] has found.
+    pub lineage_conflict: Option<nacre_reconcile::Conflict>,
+    /// Its valid baseline, after [`journal::with_attributes`].
+    pub baseline: Option<Baseline<Digest>>,
+    /// It is an instance on both servers, whose service or cluster has different settings there.
+    pub has_other_settings: bool,
+}
+
+/// A planned write.
+pub struct Write {
+    pub observed: Observed,
+    pub target: Replica,
+    pub authority: Authority,
+}
+
+impl Write {
+    pub fn is_deletion(&self) -> bool {
+        self.observed.seen.version(self.target.other()).digest.is_none()
+    }
+
+    pub fn action(&self) -> &'static str {
+        match self.observed.seen.version(self.target).digest {
+            _ if self.is_deletion() => "delete",
+            Some(_) => "update",
+            None => "create",
+        }
+    }
+
+    pub fn describe(&self) -> String {
+        format!("{} on the {} server", self.action(), SIDE_NAMES[index(self.target)])
+    }
+}
+
+impl Observed {
+    /// Reads an item from both servers. `baseline` is its valid baseline.
+    pub fn read(
+        sides: [&Side; 2],
+        item: &Item,
+        cluster: ClusterId,
+        baseline: Option<&Baseline<Digest>>,
+    ) -> Result<Self, Fault> {
+        let readings = [access::read(sides, 0, item)?, access::read(sides, 1, item)?];
+        let [remote, local] = readings.each_ref().map(|it| it.version.clone());
+        let seen = Observation { cluster, local, remote };
+        let baseline = baseline.map(|it| journal::with_attributes(it, &seen));
+        let has_other_settings = match item {
+            Item::Instance(name, (.., cluster))
+                if readings.iter().all(|it| it.content.is_some()) =>
+            {
+                !access::has_equal_settings(sides, name, cluster)?
+            }
+            _ => false,
+        };
+        let lineage_conflict = match (item, &baseline) {
+            (Item::Config(name), Some(baseline)) => lineage::check(sides, name, baseline, &seen)?,
+            _ => None,
+        };
+        let id = conflicts::id(item, &seen);
+        Ok(Self {
+            item: item.clone(),
+            id,
+            readings,
+            seen,
+            lineage_conflict,
+            baseline,
+            has_other_settings,
+        })
+    }
+
+    pub(super) fn conflict(&self, reason: String) -> Cause {
+        let [old, new] = self.readings.each_ref().map(|it| Some(it.version.digest?.content.into()));
+        Cause::Conflict(Conflict {
+            id: self.id.clone(),
+            item: self.item.to_string(),
+            reason,
+            old,
+            new,
+        })
+    }
+}

@@ -1,0 +1,32 @@
+//! Reads all items again in turn. No list or listener shows a change of a config's attributes or of
+//! a service's settings, or a registration with equal content.
+
+use super::journal::Journal;
+use crate::item::Item;
+
+/// Configs, and as many persistent instances, that each scan adds.
+const ITEMS_PER_SCAN: usize = 8;
+
+/// The configs and the instances that the current pass has not read yet.
+#[derive(Default)]
+pub struct Sweep([Vec<Item>; 2]);
+
+impl Sweep {
+    /// The next items that exist and have a baseline.
+    pub fn next(&mut self, journal: &Journal<'_>, with_configs: bool) -> Vec<Item> {
+        let mut next = Vec::new();
+        for (remaining, is_of_configs) in self.0.iter_mut().zip([true, false]) {
+            let is_swept = |item: &&Item| match item {
+                Item::Config(_) => is_of_configs && with_configs,
+                item => !is_of_configs && matches!(item, Item::Instance(..)),
+            };
+            let exists =
+                |it: &&Item| journal.get(it).is_some_and(|it| it.baseline.digest.is_some());
+            if remaining.is_empty() {
+                remaining.extend(journal.items().filter(is_swept).filter(exists).cloned());
+            }
+            next.extend(remaining.drain(remaining.len().saturating_sub(ITEMS_PER_SCAN)..));
+        }
+        next
+    }
+}

@@ -1,0 +1,218 @@
+//! Who has set the values of an instance, and writes that keep a client's values apart from an
+//! operator's.
+//!
+//! A server lists an instance as its registration with the operator's override applied. Only nacre
+//! reports the override itself.
+
+use super::http::{Fault, Method};
+use super::services::{Instance, Place, ServiceName};
+use super::side::{Paths, Side, rows, text};
+use nacre_reconcile::instance::Stamp;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, HashMap};
+use std::thread;
+use std::time::Duration;
+
+const PROVENANCE: &str = "/v3/admin/ns/instance/provenance";
+
+/// Nacos 2.2 and later have it.
+const CLIENT: Paths<'_> = Paths { first: "/v2/ns/client", third: "/v3/admin/ns/client" };
+
+const OVERRIDE: Paths<'_> = Paths { first: "/v1/ns/instance", third: "/v3/admin/ns/instance" };
+const OVERRIDE_METADATA: Paths<'_> = Paths {
+    first: "/v1/ns/instance/metadata/batch",
+    third: "/v3/admin/ns/instance/metadata/batch",
+};
+
+/// Nacos lists a write about half a second after it has acknowledged it.
+const LIST_POLL: Duration = Duration::from_millis(200);
+const LIST_POLLS_MAX: usize = 15;
+
+/// The values that an operator has set; they outlast a new registration.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub struct Override {
+    pub weight: Option<f64>,
+    pub enabled: Option<bool>,
+}
+
+impl Override {
+    /// Pins both values of an instance.
+    pub fn from_instance(instance: &Instance) -> Self {
+        Self { weight: Some(instance.weight), enabled: Some(instance.enabled) }
+    }
+
+    pub fn is_empty(self) -> bool {
+        self == Self::default()
+    }
+}
+
+fn parse_overrides(provenance: &Value) -> HashMap<Place, Override> {
+    let parse = |row: &Value| {
+        let port = row["port"].as_u64().unwrap_or(0);
+        let place = (text(row, &["ip"]), port, text(row, &["clusterName"]));
+        (place, Override { weight: row["weight"].as_f64(), enabled: row["enabled"].as_bool() })
+    };
+    rows(provenance, &["overrides"]).iter().map(parse).collect()
+}
+
+/// Null if the server has no such route or resource.
+fn optional(response: Result<Value, Fault>) -> Result<Value, Fault> {
+    match response {
+        Err(fault) if fault.is_absent() || fault.is_no_path() => Ok(Value::Null),
+        response => response,
+    }
+}
+
+impl Side {
+    fn provenance(&self, name: &ServiceName, place: Option<&Place>) -> Result<Value, Fault> {
+        if !self.is_nacre() {
+            return Ok(Value::Null);
+        }
+        let (grouped, port) = (name.grouped(), place.map(|it| it.1.to_string()));
+        let mut pairs = self.service_named(name, &grouped);
+        if let Some((place, port)) = place.zip(port.as_ref()) {
+            pairs.extend([("ip", place.0.as_str()), ("port", port)]);
+        }
+        optional(self.http.json(Method::Get, PROVENANCE, &pairs, &[]))
+    }
+
+    /// The overrides in a service; none if the server does not report them.
+    ///
+    /// # Errors
+    /// See [`super::http::Http::json`].
+    pub fn overrides(&self, name: &ServiceName) -> Result<HashMap<Place, Override>, Fault> {
+        Ok(parse_overrides(&self.provenance(name, None)?))
+    }
+
+    /// Adds its override to a persistent instance, and returns the stamp of its registration.
+    ///
+    /// # Errors
+    /// See [`super::http::Http::json`].
+    pub fn read_provenance(
+        &self,
+        name: &ServiceName,
+        instance: &mut Instance,
+    ) -> Result<Option<Stamp>, Fault> {
+        let place = instance.place();
+        let value = if self.is_nacre() {
+            let provenance = self.provenance(name, Some(&place))?;
+            instance.overridden = parse_overrides(&provenance).remove(&place).unwrap_or_default();
+            let numbers = provenance["revision"].as_u64().zip(provenance["renewal"].as_u64());
+            numbers.map(|(revision, renewal)| revision ^ renewal.rotate_left(u32::BITS))
+        } else if self.has_overrides() {
+            // Health checks, restarts and the address's other services change it too.
+            let id = format!("{}:{}#false", instance.ip, instance.port);
+            optional(self.get(CLIENT, &[("clientId", &id)]))?["lastUpdatedTime"].as_u64()
+        } else {
+            instance.last_beat
+        };
+        Ok(value.map(|value| Stamp { value, is_exact: self.is_nacre() }))
+    }
+
+    /// Nacos 1.x edits the registration itself.
+    fn has_overrides(&self) -> bool {
+        self.is_nacre() || !self.version.starts_with("1.")
+    }
+
+    /// Sets an operator's override. Nacos can only pin both values, of which one may be the
+    /// client's, so it gets no override of a single value.
+    ///
+    /// # Errors
+    /// See [`super::http::Http::text`].
+    pub fn set_override(
+        &self,
+        name: &ServiceName,
+        instance: &Instance,
+        values: Override,
+    ) -> Result<(), Fault> {
+        let (method, path) = match (values.weight, values.enabled) {
+            (Some(_), Some(_)) if self.has_overrides() => {
+                (Method::Put, OVERRIDE.of(self.generation))
+            }
+            _ if self.is_nacre() => (Method::Patch, "/v2/ns/instance"),
+            _ => return Ok(()),
+        };
+        let (grouped, place, port) = (name.grouped(), instance.place(), instance.port.to_string());
+        let weight = values.weight.map(|it| it.to_string());
+        let enabled = values.enabled.map(|it| it.to_string());
+        let mut pairs = self.placed(name, &grouped, &place, &port, instance.ephemeral);
+        pairs.extend(weight.as_deref().map(|it| ("weight", it)));
+        pairs.extend(enabled.as_deref().map(|it| ("enabled", it)));
+        pairs.push(("metadata", "{}"));
+        self.http.text(method, path, &pairs, &[]).map(drop)
+    }
+
+    /// Removes metadata keys from the override of an ephemeral instance. Its registration stays.
+    ///
+    /// # Errors
+    /// See [`super::http::Http::text`].
+    pub fn remove_override_keys(
+        &self,
+        name: &ServiceName,
+        (ip, port, cluster): &Place,
+        keys: &[&str],
+    ) -> Result<(), Fault> {
+        if !self.has_overrides() {
+            return Ok(());
+        }
+        let grouped = name.grouped();
+        let instances = json!([{ "ip": ip, "port": port, "clusterName": cluster }]).to_string();
+        let keys: BTreeMap<_, _> = keys.iter().map(|key| (key, "")).collect();
+        let metadata = json!(keys).to_string();
+        let mut pairs = self.service_named(name, &grouped);
+        pairs.extend([("instances", &*instances), ("metadata", &*metadata)]);
+        pairs.push(("consistencyType", "ephemeral"));
+        self.http.text(Method::Delete, OVERRIDE_METADATA.of(self.generation), &pairs, &[]).map(drop)
+    }
+
+    /// Registers a persistent instance with its operator's override, and waits until it is listed.
+    /// Another override that hides its values is replaced only if `is_forced`.
+    ///
+    /// # Errors
+    /// Such an override stays, or a request fails.
+    pub fn replace_persistent(
+        &self,
+        name: &ServiceName,
+        instance: &Instance,
+        is_forced: bool,
+    ) -> Result<(), Fault> {
+        self.register(name, instance)?;
+        if !instance.overridden.is_empty() {
+            self.set_override(name, instance, instance.overridden)?;
+        }
+        let (place, is_listed) = (instance.place(), |it: &Instance| it.has_values_of(instance));
+        let listed = self.poll_persistent(name, &place, &|it| it.is_some_and(is_listed))?;
+        let Some(listed) = listed.filter(|it| !is_listed(it)) else { return Ok(()) };
+        if !is_forced {
+            return Err(Fault::rejected("an operator's override on that server hides the values"));
+        }
+        let is_pinned = |differs: bool| differs || !self.is_nacre();
+        let values = Override {
+            weight: is_pinned(listed.weight != instance.weight).then_some(instance.weight),
+            enabled: is_pinned(listed.enabled != instance.enabled).then_some(instance.enabled),
+        };
+        self.set_override(name, instance, values)?;
+        self.poll_persistent(name, &place, &|it| it.is_some_and(is_listed)).map(drop)
+    }
+
+    /// Reads a persistent instance until the list shows a write, or has had time to.
+    ///
+    /// # Errors
+    /// See [`super::http::Http::json`].
+    pub fn poll_persistent(
+        &self,
+        name: &ServiceName,
+        place: &Place,
+        is_written: &dyn Fn(Option<&Instance>) -> bool,
+    ) -> Result<Option<Instance>, Fault> {
+        let mut listed = self.persistent(name, place)?;
+        for _ in 0..LIST_POLLS_MAX {
+            if is_written(listed.as_ref()) {
+                break;
+            }
+            thread::sleep(LIST_POLL);
+            listed = self.persistent(name, place)?;
+        }
+        Ok(listed)
+    }
+}
