@@ -3,6 +3,7 @@
 
 use crate::settings::Settings;
 use crate::startup::remembered;
+use nacre_api::local_admin::reset;
 use nacre_node::telemetry::metrics::Shape;
 use nacre_node::telemetry::tally::{Tallied, Tally};
 use nacre_runtime::executor::now;
@@ -84,6 +85,10 @@ pub fn open(settings: &Settings, signals: &Signals) -> Result<DataKey, Failure> 
     let folder = settings.data.join(raft::FOLDER);
     let failed = |error: io::Error| Failure::new(exit::DATA, format!("encrypted data: {error}"));
     let vault = match (Envelope::read(&folder).map_err(failed)?, &settings.kms) {
+        (None, None) if reset::needs_key(&settings.data) => {
+            let reason = "a reset could not read the node's key service; set nacre.data.kms";
+            return Err(failed(io::Error::other(reason)));
+        }
         (None, None) => return Ok(DataKey::default()),
         (Some(envelope), kms) => {
             // The service may have another socket since the last start.

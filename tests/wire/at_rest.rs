@@ -194,6 +194,38 @@ fn a_node_that_is_encrypted_by_a_flag_stays_encrypted_after_a_restore_or_reset()
 }
 
 #[test]
+fn a_damaged_key_file_blocks_no_restore_or_reset_and_never_disables_encryption() {
+    let scratch = scratch("at-rest-damaged");
+    let service = Service::start(scratch.path());
+    let mut server = Server::start();
+    publish(&server);
+    let folder = data(&server);
+    let backups = ["plain", "encrypted"].map(|name| scratch.path().join(name));
+    let [plain, encrypted] = backups.each_ref().map(|path| path.to_str().unwrap());
+    tool(&folder, &["backup", plain]).fine();
+    server.terminate();
+    tool(&folder, &["restore", "--replace", plain, "-D", &service.setting()]).fine();
+    tool(&folder, &["backup", encrypted]).fine();
+    let damage = || fs::write(folder.join("raft/data.key"), "junk").expect("damage the key");
+
+    damage();
+    tool(&folder, &["restore", "--replace", encrypted]).says(0, "encryption at rest: on");
+    damage();
+    tool(&folder, &["restore", "--replace", plain]).says(2, "--plaintext");
+    for _ in 0..2 {
+        tool(&folder, &["cluster", "reset"]).says(0, "only with nacre.data.kms");
+    }
+    server.begin_again();
+    let ended = server.wait_ended(nacre_testkit::wait::WAIT);
+    assert_eq!(ended.and_then(|status| status.code()), Some(5), "{}", server.log_tail());
+    server.add_arguments(&["-D", &service.setting()]);
+    server.start_again();
+    publish(&server);
+    server.terminate();
+    assert_eq!(shown(&folder.join("raft"), &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
+}
+
+#[test]
 fn scheduled_backups_of_an_encrypted_directory_are_encrypted() {
     let scratch = scratch("at-rest-scheduled");
     let mut service = Service::start(scratch.path());

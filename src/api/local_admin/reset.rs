@@ -7,9 +7,9 @@ use super::wire::Refusal;
 use nacre_storage::at_rest::{Envelope, Kms, Vault};
 use nacre_storage::raft::{FOLDER, Folder};
 use std::fs::{self, DirBuilder, File};
-use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
+use std::{fmt, io};
 
 /// The entries of a data directory that belong to its store. All others stay in place, because an
 /// operator may keep secrets or certificates there. The store moves last, so a node that starts
@@ -23,6 +23,14 @@ pub const REPLACED: &str = "replaced-";
 /// The empty store of an encrypted node, until the old one has been set aside.
 const NEXT: &str = "raft.reset";
 
+/// An empty file in a store that must be encrypted, but whose key service the reset did not know.
+const NEEDS_KEY: &str = "needs-key";
+
+/// Whether the node must not start without a key.
+pub fn needs_key(data: &Path) -> bool {
+    data.join(FOLDER).join(NEEDS_KEY).exists()
+}
+
 /// Whether the reset of an encrypted node was interrupted. A node started there would have no key.
 pub fn is_interrupted(data: &Path) -> bool {
     data.join(NEXT).exists() && !data.join(FOLDER).exists()
@@ -35,12 +43,21 @@ pub fn is_interrupted(data: &Path) -> bool {
 pub fn reset(data: &Path, configured: Option<&Kms>, now_ms: u64) -> Result<String, Refusal> {
     let shown = data.display();
     let failed = |error: io::Error| Refusal::unseen(format!("failed to reset {shown}: {error}"));
-    let kms = key_service(data, configured).map_err(failed)?;
-    let vault = kms.as_ref().map(Vault::create).transpose().map_err(failed)?;
+    let encryption = Encryption::find(data, configured);
     // The new key is written first, so that no interruption leaves a node that starts unencrypted.
     let next = data.join(NEXT);
-    if let Some(vault) = &vault {
-        Folder::new(&next).and_then(|_| vault.envelope.write(&next)).map_err(failed)?;
+    let mut note = String::new();
+    match encryption {
+        Encryption::Off => {}
+        Encryption::On(kms) => {
+            let vault = Vault::create(&kms).map_err(failed)?;
+            Folder::new(&next).and_then(|_| vault.envelope.write(&next)).map_err(failed)?;
+        }
+        Encryption::UnknownService(reason) => {
+            let marked = Folder::new(&next).and_then(|_| File::create(next.join(NEEDS_KEY)));
+            marked.and_then(|_| File::open(&next)?.sync_all()).map_err(failed)?;
+            note = format!("{reason}; the node starts only with nacre.data.kms\n");
+        }
     }
     // The draft of an interrupted restore would prevent the start.
     let previous = set_aside(data, &[DRAFT], now_ms).map_err(failed)?;
@@ -49,24 +66,41 @@ pub fn reset(data: &Path, configured: Option<&Kms>, now_ms: u64) -> Result<Strin
         File::open(data).and_then(|directory| directory.sync_all()).map_err(failed)?;
     }
     Ok(format!(
-        "{shown}: reset; start the node with the member list to join a cluster\n{}",
+        "{shown}: reset; start the node with the member list to join a cluster\n{note}{}",
         previous_line(previous.as_deref())
     ))
 }
 
-/// The key service for a new store in `data`: the configured one, else that of the store that it
-/// replaces. A node can be encrypted by a flag that the command does not see.
-pub(super) fn key_service(data: &Path, configured: Option<&Kms>) -> io::Result<Option<Kms>> {
-    if configured.is_some() {
-        return Ok(configured.cloned());
-    }
-    // Only the new store has a key after an interruption between the renames.
-    for store in [FOLDER, DRAFT, NEXT] {
-        if let Some(envelope) = Envelope::read(&data.join(store))? {
-            return Ok(Some(Kms::new(envelope.kms)));
+/// The encryption of a new store.
+pub(super) enum Encryption {
+    Off,
+    On(Kms),
+    /// The replaced store is encrypted, but does not name its key service, for this reason.
+    UnknownService(String),
+}
+
+impl Encryption {
+    /// Uses the configured key service, else that of the store in `data`. A node can be encrypted
+    /// by a flag that the command does not see.
+    pub(super) fn find(data: &Path, configured: Option<&Kms>) -> Self {
+        if let Some(kms) = configured {
+            return Self::On(kms.clone());
         }
+        let unknown = |reason: &dyn fmt::Display| {
+            Self::UnknownService(format!("the key service of the old data is unknown ({reason})"))
+        };
+        let mut found = Self::Off;
+        // Only the new store has a key after an interruption between the renames.
+        for store in [FOLDER, DRAFT, NEXT].map(|name| data.join(name)) {
+            match Envelope::read(&store) {
+                Ok(Some(envelope)) => return Self::On(Kms::new(envelope.kms)),
+                Ok(None) if store.join(NEEDS_KEY).exists() => found = unknown(&"lost in a reset"),
+                Ok(None) => {}
+                Err(error) => found = unknown(&error),
+            }
+        }
+        found
     }
-    Ok(None)
 }
 
 /// Moves `more` and the node's state to a new directory in `data`, and returns it; `None` if there

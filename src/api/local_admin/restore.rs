@@ -2,7 +2,7 @@
 //! the manifest before anything is written, and the store gets its final name when it is complete.
 
 use super::backup::{self, LENGTH_BYTES, MANIFEST, Manifest, STATE, hex};
-use super::reset;
+use super::reset::{self, Encryption};
 use super::wire::{PIECE_BYTES_MAX, Refusal};
 use bytes::Bytes;
 use nacre_storage::at_rest::{DataKey, Kms, SEAL_BYTES, Vault};
@@ -144,12 +144,15 @@ fn new_vault(manifest: &Manifest, data: &Path, options: &Options<'_>) -> io::Res
     if options.is_plaintext {
         return Ok(None);
     }
-    let of_backup = || manifest.key.as_ref().map(|envelope| Kms::new(envelope.kms.clone()));
-    reset::key_service(data, options.kms)?
-        .or_else(of_backup)
-        .as_ref()
-        .map(Vault::create)
-        .transpose()
+    match (Encryption::find(data, options.kms), &manifest.key) {
+        (Encryption::On(kms), _) => Vault::create(&kms).map(Some),
+        (_, Some(envelope)) => Vault::create(&Kms::new(envelope.kms.clone())).map(Some),
+        (Encryption::Off, None) => Ok(None),
+        (Encryption::UnknownService(reason), None) => Err(io::Error::other(format!(
+            "{reason}; specify it with -D nacre.data.kms=..., or disable encryption with \
+             --plaintext"
+        ))),
+    }
 }
 
 /// The clock file of a data directory. Like the node, backups do without one that is unreadable.
