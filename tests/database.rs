@@ -88,6 +88,7 @@ on_both! {
     a_restore_does_not_delete_configs_from_clients
     a_locked_row_blocks_only_its_own_config
     changes_arrive_during_and_after_a_table_lock
+    an_sql_edit_moves_no_listener_backwards
     a_stalled_database_times_out_and_recovers
     logins_work_after_a_late_database
     names_are_compared_exactly

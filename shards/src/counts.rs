@@ -72,7 +72,8 @@ pub struct ConfigCounters {
     /// Listeners, polls and fuzzy watches whose copies could not be verified in time.
     pub withheld: u64,
     /// Requests that reached [`crate::limits::DEFERRED_CONTEXTS_PER_CORE_MAX`] or
-    /// [`crate::limits::UNVERIFIED_NAMES_PER_CONNECTION_MAX`].
+    /// [`crate::limits::UNVERIFIED_NAMES_PER_CONNECTION_MAX`], and rounds over
+    /// [`crate::limits::CONFIGS_PER_ROUND_MAX`].
     pub unverified_over: u64,
     /// Proposals refused when they were applied: CAS, capacity, gray variants.
     pub refused: u64,

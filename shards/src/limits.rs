@@ -140,6 +140,9 @@ pub const VERIFY_WAIT_MS: u32 = 500;
 /// responses are sent immediately, and notifications follow.
 pub const DEFERRED_CONTEXTS_PER_CORE_MAX: usize = 16_384;
 
+/// Configs that a verification round names. A round for more verifies all configs.
+pub const CONFIGS_PER_ROUND_MAX: usize = 4_096;
+
 /// Deletions that wait for a verification round, for the fuzzy watches of one connection. The
 /// client's next synchronisation finds further ones.
 pub const UNVERIFIED_NAMES_PER_CONNECTION_MAX: usize = FUZZY_DELIVERIES_PER_CONNECTION_MAX / 2;

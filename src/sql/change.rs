@@ -3,6 +3,7 @@
 
 mod accounts;
 mod configs;
+mod legacy_grays;
 
 use super::entry::Entry;
 use super::limits::{SWEPT_ROWS, TRIES_MAX};
@@ -102,7 +103,7 @@ fn change(
         }
         Command::DeleteNamespace { id } => change_namespace(session, scratch, command, id),
         Command::SetCapacity(draft) => set_capacity(session, scratch, command, draft),
-        Command::Identity(_) => accounts::change(session, scratch, command),
+        Command::Identity(change) => accounts::change(session, scratch, tenants, *change),
         _ => Err(Failure::Refused("this data is not stored in the database".to_owned())),
     }
 }

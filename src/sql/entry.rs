@@ -46,6 +46,12 @@ pub fn named(tenants: Tenants, key: &ConfigKey) -> [Value; 4] {
     [name.data_id, name.group, one, other].map(Value::from)
 }
 
+/// The values that select up to [`CONFIGS_PER_BATCH`] configs. Keys are repeated, so that one
+/// prepared statement serves batches of any size.
+pub fn named_batch(tenants: Tenants, keys: &[ConfigKey]) -> Vec<Value> {
+    keys.iter().cycle().take(CONFIGS_PER_BATCH).flat_map(|key| named(tenants, key)).collect()
+}
+
 /// The last changes of a config and its gray variants, newest first.
 ///
 /// # Errors
@@ -118,9 +124,7 @@ impl Entry {
         tenants: Tenants,
         keys: &[ConfigKey],
     ) -> Result<Vec<Self>, Failure> {
-        // Keys are repeated, so that one prepared statement serves batches of any size.
-        let padded = keys.iter().cycle().take(CONFIGS_PER_BATCH);
-        let values: Vec<_> = padded.flat_map(|key| named(tenants, key)).collect();
+        let values = named_batch(tenants, keys);
         let mut entries: Vec<_> = keys.iter().cloned().map(Self::new).collect();
         let index = |mark: &Mark| keys.iter().position(|key| mark.key.as_ref() == Some(key));
         session.each(&sql::for_several(sql::CONFIG, CONFIGS_PER_BATCH), &values, &mut |row| {

@@ -6,6 +6,8 @@
 //!
 //! Neither loading nor polling writes.
 
+mod verify;
+
 use super::change;
 use super::emptied::{EmptiedTables, Occupancy};
 use super::entry::{Entry, Slot};
@@ -21,6 +23,7 @@ use nacre_shards::durable::stored::StoredRow;
 use nacre_shards::key::ConfigKey;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::Instant;
+pub use verify::Verification;
 
 const AWAITING_RESTORE: &str = "rows have vanished without history, as during a restore; they are \
                                 served for up to 30 s more";

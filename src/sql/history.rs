@@ -52,7 +52,7 @@ pub fn answer(
             StateReply::Row(row.map(Box::new))
         }
         StateQuery::Previous { key, id } => {
-            let values = [vec![(*id).into()], named(key)].concat();
+            let values = [vec![(*id).into()], named(key), vec![COPIER.into()]].concat();
             let mut rows = session.read(sql::HISTORY_OF_ID, &values)?;
             if rows.is_empty() {
                 rows = session.read(sql::HISTORY_BEFORE, &values)?;
@@ -62,7 +62,7 @@ pub fn answer(
         StateQuery::Namespaces
         | StateQuery::Capacity { .. }
         | StateQuery::ReadIndex
-        | StateQuery::SyncConfigs => {
+        | StateQuery::SyncConfigs(_) => {
             StateReply::Failed("this query is served from memory, not from the database".to_owned())
         }
     })

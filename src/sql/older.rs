@@ -32,6 +32,7 @@ const LATER: &[Later] = &[
     later("permissions", "", "permissions of roles (Nacos 1.2)"),
     later("config_info", "encrypted_data_key", KEYS),
     later("his_config_info", "encrypted_data_key", KEYS),
+    later("config_info_beta", "encrypted_data_key", KEYS),
     later("config_info_gray", "", "new gray releases (Nacos 2.5)"),
     Later { may_be_lost: true, ..later("his_config_info", "publish_type", HISTORY) },
     Later { may_be_lost: true, ..later("his_config_info", "gray_name", HISTORY) },
@@ -69,10 +70,14 @@ const GRAY_COLUMNS: [&str; 11] = [
 
 /// The columns of each table that is there.
 #[derive(Debug, Default)]
-struct Tables(BTreeMap<String, BTreeSet<String>>);
+pub struct Tables(BTreeMap<String, BTreeSet<String>>);
 
 impl Tables {
-    fn read(session: &mut dyn Session) -> Result<Self, Failure> {
+    /// Reads the current schema.
+    ///
+    /// # Errors
+    /// See [`Failure`].
+    pub fn read(session: &mut dyn Session) -> Result<Self, Failure> {
         let mut tables = Self::default();
         for mut row in session.read(sql::COLUMNS, &[])? {
             let (table, column) = (row.text().to_lowercase(), row.text().to_lowercase());
@@ -88,7 +93,8 @@ impl Tables {
         (!lost.is_empty() && self.has("config_info", "")).then(|| lost.join("; "))
     }
 
-    fn has(&self, table: &str, column: &str) -> bool {
+    /// Whether a column exists or, if `column` is empty, a table.
+    pub fn has(&self, table: &str, column: &str) -> bool {
         let columns = self.0.get(table);
         columns.is_some_and(|columns| column.is_empty() || columns.contains(column))
     }
@@ -334,6 +340,10 @@ mod tests {
             sql::GRAYS,
             sql::GRAYS_LOCKED,
             sql::GRAY_MARKS,
+            sql::MARKS_OF_CONFIG[0],
+            sql::MARKS_OF_CONFIG[1],
+            sql::ADD_LEGACY_BETA,
+            sql::SET_LEGACY_BETA,
             sql::LAST_CHANGES,
             sql::HISTORY_SINCE,
             sql::ADD_HISTORY,

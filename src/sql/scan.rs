@@ -44,6 +44,16 @@ impl Scan {
         (self.cursor, self.is_urgent) = (0, true);
     }
 
+    /// Finishes the current pass without pauses.
+    pub fn hurry(&mut self) {
+        self.is_urgent = true;
+    }
+
+    /// Whether a row is as it was recorded.
+    pub fn is_unchanged(&self, mark: &Mark) -> bool {
+        self.known.get(&mark.id).is_some_and(|known| known.print == mark.print)
+    }
+
     pub fn is_urgent(&self) -> bool {
         self.is_urgent
     }
@@ -118,7 +128,7 @@ impl Scan {
             present.insert(mark.id);
             end = mark.id;
             self.missing.remove(&mark.id);
-            if self.known.get(&mark.id).is_none_or(|known| known.print != mark.print) {
+            if !self.is_unchanged(&mark) {
                 changed.extend(self.record(&mark));
                 changed.extend(mark.key);
             }

@@ -105,7 +105,13 @@ pub const GRAYS_LOCKED: Statement =
 pub const GRAY_MARKS: Statement =
     gray!("'' FROM config_info_gray WHERE id > ? ORDER BY id LIMIT ?");
 
-/// Makes [`CONFIG`] or [`GRAYS`] select several configs.
+/// The rows of one config in `config_info` and in `config_info_gray`, without contents.
+pub const MARKS_OF_CONFIG: [Statement; 2] = [
+    config!("'' FROM config_info WHERE ", named!()),
+    gray!("'' FROM config_info_gray WHERE ", named!()),
+];
+
+/// Makes a statement for one config select several.
 pub fn for_several(statement: Statement, count: usize) -> String {
     statement.replace(named!(), &vec![concat!("(", named!(), ")"); count].join(" OR "))
 }
@@ -120,6 +126,39 @@ pub const SET_GRAY: Statement = "UPDATE config_info_gray SET gray_rule = ?, app_
     gmt_modified = CASE WHEN gmt_modified > SOON() THEN gmt_modified ELSE SOON() END WHERE id = ?";
 
 pub const DROP_GRAY: Statement = "DELETE FROM config_info_gray WHERE id = ?";
+
+/// Selects one config under one name of its namespace.
+macro_rules! exactly {
+    () => {
+        " WHERE data_id == ? AND group_id == ? AND tenant_id == ?"
+    };
+}
+
+pub const ADD_LEGACY_BETA: Statement = "INSERT INTO config_info_beta (app_name, content, md5, \
+    src_ip, src_user, beta_ips, encrypted_data_key, data_id, group_id, tenant_id, gmt_create, \
+    gmt_modified) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, SOON(), SOON())";
+
+pub const SET_LEGACY_BETA: Statement = concat!(
+    "UPDATE config_info_beta SET app_name = ?, content = ?, md5 = ?, src_ip = ?, src_user = ?, ",
+    "beta_ips = ?, encrypted_data_key = ?, gmt_modified = SOON()",
+    exactly!()
+);
+
+pub const DROP_LEGACY_BETA: Statement = concat!("DELETE FROM config_info_beta", exactly!());
+
+pub const ADD_LEGACY_TAG: Statement = "INSERT INTO config_info_tag (app_name, content, md5, \
+    src_ip, src_user, data_id, group_id, tenant_id, tag_id, gmt_create, gmt_modified) \
+    VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, SOON(), SOON())";
+
+pub const SET_LEGACY_TAG: Statement = concat!(
+    "UPDATE config_info_tag SET app_name = ?, content = ?, md5 = ?, src_ip = ?, src_user = ?, ",
+    "gmt_modified = SOON()",
+    exactly!(),
+    " AND tag_id == ?"
+);
+
+pub const DROP_LEGACY_TAG: Statement =
+    concat!("DELETE FROM config_info_tag", exactly!(), " AND tag_id == ?");
 
 pub const ADD_TAG: Statement = "INSERT INTO config_tags_relation \
     (id, tag_name, tag_type, data_id, group_id, tenant_id) VALUES (?, ?, '', ?, ?, ?)";
@@ -191,10 +230,10 @@ pub const HISTORY_DELETED: Statement = history!(
 pub const HISTORY_ROW: Statement = history!("content", "nid = ?");
 
 pub const HISTORY_OF_ID: Statement =
-    history!("content", "id = ? AND ", named!(), " ORDER BY nid DESC LIMIT 1");
+    history!("content", "id = ? AND ", named!(), no_copies!(), " ORDER BY nid DESC LIMIT 1");
 
 pub const HISTORY_BEFORE: Statement =
-    history!("content", "nid < ? AND ", named!(), " ORDER BY nid DESC LIMIT 1");
+    history!("content", "nid < ? AND ", named!(), no_copies!(), " ORDER BY nid DESC LIMIT 1");
 
 /// Rows of history in the order of their age, to find those that are too old.
 pub const OLDEST_HISTORY: Statement =

@@ -4,7 +4,7 @@
 
 use super::change::{self, WriteError};
 use super::connection::{Connection, connect};
-use super::follow::Follower;
+use super::follow::{Follower, Verification};
 use super::history;
 use super::limits::{
     CHECK_EVERY, CLOCK_SKEW_MAX_S, CONNECT_EVERY, FIND_WRITABLE_EVERY, JOBS_MAX, PAUSE_PER_POLL,
@@ -156,8 +156,8 @@ struct Worker {
     health: Health,
     connect_at: Instant,
     look_at: Instant,
-    /// The tickets of [`StateQuery::SyncConfigs`] that wait for a complete poll; one per core.
-    syncs: Vec<u64>,
+    /// The unanswered [`StateQuery::SyncConfigs`] by ticket; at most one per core.
+    syncs: Vec<(u64, Verification)>,
 }
 
 impl Worker {
@@ -208,6 +208,35 @@ impl Worker {
             }
             if self.connection.is_some() && now() >= self.look_at {
                 self.look();
+                self.verify(0);
+            }
+        }
+    }
+
+    /// Continues the verifications from this index on, and responds to those that are complete.
+    fn verify(&mut self, mut index: usize) {
+        while let Some((ticket, verification)) = self.syncs.get_mut(index)
+            && let Some(connection) = self.connection.as_mut().filter(|_| self.is_loaded)
+        {
+            let session = &mut *connection.session;
+            let mut sink = |rows| self.outlet.put(Report::Rows(rows));
+            match self.follower.verify(session, verification, now(), &mut sink) {
+                Ok(true) => {
+                    let (ticket, reply) = (*ticket, StateReply::Current);
+                    self.outlet.put(Report::Answered { ticket, reply });
+                    self.syncs.remove(index);
+                }
+                Ok(false) => {
+                    // Polls take half of the thread's time at most.
+                    self.look_at = self.look_at.min(now() + self.poll_time);
+                    index += 1;
+                }
+                Err(Failure::Lost(reason)) => {
+                    let reason = format!("{}: {reason}", connection.target);
+                    return self.lose(Failure::Lost(reason));
+                }
+                // A lock or a missing table, which the next poll reports.
+                Err(_) => return,
             }
         }
     }
@@ -290,10 +319,6 @@ impl Worker {
                 if self.follower.is_behind() {
                     // Jobs get as much time as catching up does.
                     pause = pause.min(typical);
-                } else {
-                    for ticket in self.syncs.drain(..) {
-                        self.outlet.put(Report::Answered { ticket, reply: StateReply::Current });
-                    }
                 }
             }
             // The next poll reads the same again.
@@ -387,10 +412,9 @@ impl Worker {
         }
         let (ticket, command) = match &pending.job {
             Job::Change { ticket, command } => (*ticket, command),
-            Job::Question { ticket, question: StateQuery::SyncConfigs } => {
-                // Polls take half of the thread's time at most.
-                self.look_at = self.look_at.min(began + self.poll_time);
-                return self.syncs.push(*ticket);
+            Job::Question { ticket, question: StateQuery::SyncConfigs(keys) } => {
+                self.syncs.push((*ticket, self.follower.begin_verification(keys.clone())));
+                return self.verify(self.syncs.len() - 1);
             }
             Job::Question { ticket, question } => {
                 let reply = self.query(question);

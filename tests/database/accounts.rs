@@ -51,11 +51,17 @@ pub fn users_and_rights_go_both_ways(engine: &mut Engine) {
     };
     post("/nacos/v3/auth/user", "username=bob&password=bob-secret");
     post("/nacos/v3/auth/role", "role=reader&username=bob");
-    post("/nacos/v3/auth/permission", "role=reader&resource=public:*:*&action=r");
-    assert_eq!(
-        engine.sql("SELECT role, resource, action FROM permissions"),
-        ["reader\tpublic:*:*\tr"]
-    );
+    let permission = "role=reader&resource=public:*:*&action=r";
+    let rows = || engine.sql("SELECT role, resource, action FROM permissions");
+    post("/nacos/v3/auth/permission", permission);
+    assert_eq!(rows(), ["reader\t:*:*\tr"], "the only spelling that Nacos 2 honours");
+    let target = format!("/nacos/v3/auth/permission?{permission}&accessToken={token}");
+    assert_eq!(call(&node, "GET", &target, "").json()["data"], true);
+    engine.sql("INSERT INTO permissions VALUES ('reader', 'public:*:*', 'r')");
+    assert_eq!(call(&node, "DELETE", &target, "").status, 200);
+    assert_eq!(rows(), [""; 0], "a revocation deletes both spellings");
+    assert_eq!(call(&node, "GET", &target, "").json()["data"], false);
+    post("/nacos/v3/auth/permission", permission);
     assert_eq!(login(&node, "bob", "bob-secret").status, 200);
     // Another server gives a user of its own the same password and role.
     engine.sql(

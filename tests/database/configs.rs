@@ -32,15 +32,15 @@ pub fn a_publish_is_written_as_nacos_writes_it(engine: &mut Engine) {
     let count = engine.sql("SELECT COUNT(*) FROM config_info");
     let tags = engine.sql("SELECT COUNT(*) FROM config_tags_relation");
     assert_eq!((count, tags), (vec!["0".to_owned()], vec!["0".to_owned()]));
-    let history = engine.sql(
-        "SELECT op_type, content, publish_type FROM his_config_info WHERE tenant_id = 'public' \
-         ORDER BY nid",
-    );
-    let history: Vec<_> = history.iter().map(|row| row.replace(' ', "")).collect();
-    assert_eq!(history, ["I\tone\tformal", "U\tone\tformal", "D\ttwo\tformal"]);
-    // A Nacos 2 looks for removed configs under the name that it knows.
-    let gone = engine.sql("SELECT op_type FROM his_config_info WHERE tenant_id = ''");
-    assert_eq!(gone.iter().map(|row| row.trim()).collect::<Vec<_>>(), ["D"]);
+    // Nacos 3 and Nacos 2 each list the history under their own name of the namespace.
+    for tenant in ["public", ""] {
+        let history = engine.sql(&format!(
+            "SELECT op_type, content, publish_type FROM his_config_info \
+             WHERE tenant_id = '{tenant}' AND src_ip = '127.0.0.1' ORDER BY nid"
+        ));
+        let history: Vec<_> = history.iter().map(|row| row.replace(' ', "")).collect();
+        assert_eq!(history, ["I\tone\tformal", "U\tone\tformal", "D\ttwo\tformal"], "{tenant}");
+    }
 }
 
 pub fn changes_of_others_arrive_within_a_second(engine: &mut Engine) {
@@ -70,7 +70,7 @@ pub fn changes_of_others_arrive_within_a_second(engine: &mut Engine) {
 }
 
 /// Begins a long poll for one config.
-fn listen(node: &Server, data_id: &str, content: &str) -> RawConnection {
+pub fn listen(node: &Server, data_id: &str, content: &str) -> RawConnection {
     let md5 = nacos::md5(content);
     let body = format!("Listening-Configs={data_id}%02g%02{md5}%01");
     let lines =
@@ -80,7 +80,7 @@ fn listen(node: &Server, data_id: &str, content: &str) -> RawConnection {
     http
 }
 
-fn told(mut poll: RawConnection) -> String {
+pub fn told(mut poll: RawConnection) -> String {
     poll.response().expect("an answer to the poll").text().to_owned()
 }
 
@@ -173,6 +173,8 @@ pub fn the_default_namespace_has_two_names(engine: &mut Engine) {
     published(&both, "of-2", "two");
     let rows = engine.sql("SELECT content FROM config_info WHERE data_id = 'of-2'");
     assert_eq!(rows, ["two", "two"], "under both names");
+    let replaced = "SELECT content FROM his_config_info WHERE tenant_id = '' AND op_type = 'U'";
+    assert_eq!(engine.sql(replaced), ["one"], "Nacos 2 can roll it back");
     nacos::update(engine, "", "of-2", "three");
     sees(&both, "of-2", Some("three"));
     nacos::remove(engine, "", "of-2");

@@ -3,6 +3,7 @@
 use crate::database::support::*;
 use nacre_testkit::database::{Engine, Kind};
 use nacre_testkit::http::send_with;
+use nacre_testkit::server::Server;
 
 /// Makes today's tables those of Nacos 1.4.
 fn make_old(engine: &Engine) {
@@ -34,9 +35,11 @@ pub fn tables_of_an_older_nacos_are_used_and_extended(engine: &mut Engine) {
     make_old(engine);
     engine.sql(
         "INSERT INTO config_info (data_id, group_id, tenant_id, content, md5) \
-         VALUES ('old', 'g', '', 'from 1.4', 'x'), ('beta', 'g', '', 'formal', 'x'); \
+         VALUES ('old', 'g', '', 'from 1.4', 'x'), ('beta', 'g', '', 'formal', 'x'), \
+         ('stopped', 'g', '', 'formal', 'x'); \
          INSERT INTO config_info_beta (data_id, group_id, tenant_id, content, md5, beta_ips) \
-         VALUES ('beta', 'g', '', 'for some', 'x', '127.0.0.1,10.0.0.1')",
+         VALUES ('beta', 'g', '', 'for some', 'x', '127.0.0.1,10.0.0.1'), \
+         ('stopped', 'g', '', 'for some', 'x', '127.0.0.1')",
     );
     let mut first = node(engine, &[]);
     assert_eq!(content(&first, "old").as_deref(), Some("from 1.4"));
@@ -66,13 +69,17 @@ pub fn tables_of_an_older_nacos_are_used_and_extended(engine: &mut Engine) {
     let refused = call(&first, "POST", "/nacos/v3/admin/cs/config", comment);
     assert!(refused.text().contains("cannot store comments"), "{}", refused.text());
     assert_eq!(content(&first, "old").as_deref(), Some("later"));
-    let release = |node: &nacre_testkit::server::Server| {
+    let release = |node: &Server| {
         let lines = "content-type: application/x-www-form-urlencoded\r\nbetaIps: 127.0.0.1\r\n";
         let form = "dataId=old&group=g&content=gray";
         send_with(node, "POST", "/nacos/v1/cs/configs", lines, form.as_bytes())
     };
     assert_ne!(release(&first).text(), "true");
     assert_eq!(content(&first, "old").as_deref(), Some("later"));
+    stop(&first, "dataId=stopped&beta=true");
+    assert_eq!(content(&first, "stopped").as_deref(), Some("formal"));
+    assert_eq!(engine.sql("SELECT data_id FROM config_info_beta"), ["beta"]);
+    assert_eq!(engine.sql("SELECT nid FROM his_config_info WHERE data_id = 'stopped'"), [""; 0]);
     // With the files for them, the tables hold everything, and what was under way goes on.
     engine.run_file("-2.1");
     engine.run_file("-2.5");
@@ -82,4 +89,36 @@ pub fn tables_of_an_older_nacos_are_used_and_extended(engine: &mut Engine) {
     assert_eq!(content(&second, "beta").as_deref(), Some("for some"));
     assert_eq!(release(&second).text(), "true");
     assert_eq!(content(&second, "old").as_deref(), Some("gray"));
+    gray_releases_are_also_in_the_old_tables(engine, &second);
+}
+
+fn stop(node: &Server, query: &str) {
+    let response = call(node, "DELETE", &format!("/nacos/v1/cs/configs?group=g&{query}"), "");
+    assert_eq!(response.status, 200, "{}", response.text());
+}
+
+/// At startup, Nacos copies the old tables into `config_info_gray`.
+fn gray_releases_are_also_in_the_old_tables(engine: &Engine, node: &Server) {
+    let rows = |table: &str, rule: &str| {
+        engine
+            .sql(&format!("SELECT data_id, tenant_id, content, {rule} FROM {table} ORDER BY 1, 2"))
+    };
+    let (betas, tags) =
+        (|| rows("config_info_beta", "beta_ips"), || rows("config_info_tag", "tag_id"));
+    let beta = |form: &str| assert_eq!(publish_with(node, "betaIps: ::1", form).text(), "true");
+    stop(node, "dataId=beta&beta=true");
+    beta("dataId=old&content=again");
+    assert_eq!(betas(), ["old\t\tagain\t::1", "old\tpublic\tagain\t::1"]);
+    for (content, tag) in [("one", "a"), ("two", "a"), ("three", "b")] {
+        assert_eq!(publish(node, "c", content, &format!("&tenant=dev&tag={tag}")).text(), "true");
+    }
+    stop(node, "dataId=c&tenant=dev&tag=b");
+    assert_eq!(tags(), ["c\tdev\ttwo\ta"]);
+    // A row that only the old table has is deleted too.
+    engine.sql("DELETE FROM config_info_gray WHERE gray_name = 'beta'");
+    stop(node, "dataId=old&beta=true");
+    assert_eq!(betas(), [""; 0]);
+    engine.sql("DROP TABLE config_info_beta");
+    beta("dataId=old&content=later");
+    stop(node, "dataId=old&beta=true");
 }

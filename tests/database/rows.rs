@@ -68,7 +68,7 @@ pub fn a_deletion_by_nacos_2_is_served_without_a_write(engine: &mut Engine) {
     until("the rows are reported", || status(&node).contains("PROBLEMS (3)"));
     assert_eq!(status_code(&node), Some(1));
     assert_eq!(engine.sql("SELECT tenant_id FROM config_info"), ["public"; 3]);
-    assert_eq!(engine.sql("SELECT COUNT(*) FROM his_config_info"), ["6"]);
+    assert_eq!(engine.sql("SELECT COUNT(*) FROM his_config_info"), ["9"]);
     node.terminate();
     node.start_again();
     assert_eq!(names.map(|name| content(&node, name)), [None, None, None]);

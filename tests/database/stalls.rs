@@ -1,10 +1,12 @@
 //! Locks, and a database that responds late or not at all.
 
 use crate::database::accounts::login;
+use crate::database::configs::{listen, told};
 use crate::database::nacos;
 use crate::database::relay::Relay;
 use crate::database::support::*;
 use nacre_testkit::database::{Engine, Kind};
+use nacre_testkit::http::send_with;
 use std::thread;
 
 const LOCK_ROW: &str = "BEGIN; UPDATE config_info SET app_name = 'x' \
@@ -29,7 +31,7 @@ pub fn a_locked_row_blocks_only_its_own_config(engine: &mut Engine) {
     });
     sees(&impatient, "locked", Some("after"));
     let written = engine.sql("SELECT COUNT(*) FROM his_config_info WHERE data_id = 'locked'");
-    assert_eq!(written, ["2"], "the rejected write was not applied later");
+    assert_eq!(written, ["4"], "the rejected write was not applied later");
     let timeouts = "nacre_database_refused_total{reason=\"timeout\"}";
     until("the timeout is counted", || metric(&impatient, timeouts) == Some(1.0));
 }
@@ -44,13 +46,43 @@ pub fn changes_arrive_during_and_after_a_table_lock(engine: &mut Engine) {
     let history = lock("his_config_info");
     engine.sql("UPDATE config_info SET content = 'during'");
     sees(&node, "c", Some("during"));
+    assert!(told(listen(&node, "c", "one")).starts_with('c'), "an outdated listener is notified");
     drop(history);
+    let permissions = lock("permissions");
+    assert!(told(listen(&node, "c", "one")).starts_with('c'));
+    drop(permissions);
     let configs = lock("config_info");
     until("the lock is reported", || status(&node).contains("is locked"));
     drop(configs);
     engine.sql("UPDATE config_info SET content = 'after'");
     sees(&node, "c", Some("after"));
     until("the report ends", || !status(&node).contains("is locked"));
+}
+
+pub fn an_sql_edit_moves_no_listener_backwards(engine: &mut Engine) {
+    // Each of the last rows fills a page, so a pass over the table takes several polls.
+    for number in 0..6 {
+        nacos::add(engine, "", &format!("c{number}"), "old");
+    }
+    engine.sql("UPDATE config_info SET content = REPEAT('x', 4200000) WHERE data_id > 'c1'");
+    let node = node(engine, &[]);
+    // The client has seen each edit on another node. `c1` makes the node respond.
+    let listen = |md5: &str| {
+        let form = format!("Listening-Configs=c0%02g%02{md5}%01c1%02g%02{}%01", nacos::md5("x"));
+        let lines =
+            "content-type: application/x-www-form-urlencoded\r\nlong-pulling-timeout: 30000\r\n";
+        let response =
+            send_with(&node, "POST", "/nacos/v1/cs/configs/listener", lines, form.as_bytes());
+        response.text().trim_end().to_owned()
+    };
+    for edit in ["one", "two", "three"] {
+        engine.sql(&format!("UPDATE config_info SET content = '{edit}' WHERE data_id = 'c0'"));
+        assert_eq!(listen(&nacos::md5(edit)), "c1%02g%01", "{edit}");
+        assert_eq!(content(&node, "c0").as_deref(), Some(edit));
+    }
+    engine.sql("DELETE FROM config_info WHERE data_id = 'c0'");
+    assert!(listen(&nacos::md5("edited before the deletion")).contains("c0"));
+    assert_eq!(content(&node, "c0"), None);
 }
 
 pub fn a_stalled_database_times_out_and_recovers(engine: &mut Engine) {

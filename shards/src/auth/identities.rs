@@ -176,9 +176,10 @@ impl Identities {
 
     /// Whether a role has these rights, or both rights, on exactly this resource text.
     pub fn has_permission(&self, role: &str, resource: &str, rights: Rights) -> bool {
+        let pattern = Pattern::new(resource);
         self.permissions.get(role).is_some_and(|rows| {
             let same = |row: &Permission| row.action == rights || row.action == Rights::Both;
-            rows.iter().any(|row| same(row) && row.pattern.stored() == resource)
+            rows.iter().any(|row| same(row) && row.pattern.is_equivalent(&pattern))
         })
     }
 

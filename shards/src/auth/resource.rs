@@ -77,6 +77,11 @@ impl Pattern {
         if self.legacy { &self.text[PUBLIC.len()..] } else { &self.text }
     }
 
+    /// Whether both are the same text, apart from the spelling of the default namespace.
+    pub fn is_equivalent(&self, other: &Self) -> bool {
+        self.text == other.text
+    }
+
     /// Whether it covers the whole resource. Does not allocate. Takes some 30 ns for ordinary
     /// texts; at worst, the time grows with the product of the two lengths.
     pub fn covers(&self, resource: &Resource<'_>) -> bool {

@@ -45,8 +45,9 @@ pub enum StateQuery {
     Namespaces,
     /// Responds once the tables contain every write that was committed before the query.
     ReadIndex,
-    /// Like [`StateQuery::ReadIndex`] for configs, which may be in an external database.
-    SyncConfigs,
+    /// Like [`StateQuery::ReadIndex`] for configs, which may be in an external database. Only the
+    /// listed configs have to be current; `None` stands for all.
+    SyncConfigs(Option<Vec<ConfigKey>>),
     /// The quota of a namespace or group.
     Capacity {
         scope: Scope,
@@ -226,7 +227,7 @@ impl State {
             }
             StateQuery::Previous { key, .. } => self.rows(key, newest_first(key)),
             // Only a replica can lag, and it handles these queries itself.
-            StateQuery::ReadIndex | StateQuery::SyncConfigs => {
+            StateQuery::ReadIndex | StateQuery::SyncConfigs(_) => {
                 Lookup::StateReply(StateReply::Current)
             }
             StateQuery::Namespaces => {

@@ -428,7 +428,7 @@ impl Durable {
         let ReadState { from, waiter, question } = read;
         let (outbox, state_reads) = (self.outbox.clone(), self.state_reads.clone());
         let answer = move |answer| outbox.put(Message::StateRead { to: from, waiter, answer });
-        let syncs_log = question == StateQuery::SyncConfigs && self.database().is_none();
+        let syncs_log = matches!(question, StateQuery::SyncConfigs(_)) && self.database().is_none();
         if question == StateQuery::ReadIndex || syncs_log {
             let group = self.group();
             // Bounded: each core has one of either kind in flight.

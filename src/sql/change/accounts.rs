@@ -1,11 +1,14 @@
 //! Users, roles and permissions.
 
 use super::{Done, decide};
+use crate::rows::Tenants;
 use crate::session::{Failure, Session};
 use crate::statements as sql;
 use nacre_shards::auth::identities::{Permission, User};
 use nacre_shards::durable::command::Command;
+use nacre_shards::durable::identity::change::Change;
 use nacre_shards::durable::stored::{Counted, Scratch, StoredRow, permission};
+use nacre_shards::key::PUBLIC;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -75,15 +78,47 @@ fn columns(permission: &Permission) -> (&str, &'static str) {
     (permission.pattern.stored(), permission.action.text())
 }
 
-/// Carries out a command. All three tables are read for it: they are small, and rules such as "the
-/// first administrator" depend on all rows.
+/// A resource of the default namespace as Nacos 2 spells it, `:group:name`; `None` for a resource
+/// of another namespace. Nacos 2 honours only this spelling, and Nacos 3 also `public:group:name`.
+fn without_default_namespace(resource: &str) -> Option<&str> {
+    Some(resource.strip_prefix(PUBLIC).unwrap_or(resource)).filter(|rest| rest.starts_with(':'))
+}
+
+/// Executes a change. A permission is one row, so that revoking it on any server revokes it on all.
 pub fn change(
     session: &mut dyn Session,
     scratch: &mut Scratch,
-    command: &Command<'_>,
+    tenants: Tenants,
+    change: Change<'_>,
+) -> Result<Done, Failure> {
+    match change {
+        Change::AddPermission { role, resource, rights } if tenants.both => {
+            let resource = without_default_namespace(resource).unwrap_or(resource);
+            apply(session, scratch, Change::AddPermission { role, resource, rights })
+        }
+        Change::RemovePermission { role, resource, rights } => {
+            let Some(short) = without_default_namespace(resource) else {
+                return apply(session, scratch, change);
+            };
+            let mut remove = |resource: &str| {
+                apply(session, scratch, Change::RemovePermission { role, resource, rights })
+            };
+            let (first, second) = (remove(short)?, remove(&format!("{PUBLIC}{short}"))?);
+            Ok(if second.rows.is_empty() { first } else { second })
+        }
+        _ => apply(session, scratch, change),
+    }
+}
+
+/// All three tables are read for a change: they are small, and rules such as "the first
+/// administrator" depend on all rows.
+fn apply(
+    session: &mut dyn Session,
+    scratch: &mut Scratch,
+    change: Change<'_>,
 ) -> Result<Done, Failure> {
     let there = read(session)?;
-    let verdict = decide(scratch, command, there.rows(), Counted::default())?;
+    let verdict = decide(scratch, &Command::Identity(change), there.rows(), Counted::default())?;
     for row in &verdict.rows {
         match row {
             StoredRow::User { name, user } => {

@@ -1,7 +1,8 @@
 //! Configs and their gray variants.
 
-use super::{Done, decide};
+use super::{Done, decide, legacy_grays};
 use crate::entry::Entry;
+use crate::older::Tables;
 use crate::rows::{COPIER, Found, Tenants, author, baseline, extras, hex, or_null, rule_text};
 use crate::session::{Failure, Session, Value};
 use crate::statements as sql;
@@ -39,16 +40,25 @@ pub fn change(
         counted = count(session, tenants, name.namespace)?;
     }
     let verdict = decide(scratch, command, known, counted)?;
-    if !there.leftovers.is_empty() && !matches!(verdict.answer, Answer::Refused(_)) {
-        Writer { session, tenants, name, history: Vec::new() }.drop_leftovers(&there)?;
-        there = Entry::read(session, tenants, &key, true)?;
+    let is_accepted = !matches!(verdict.answer, Answer::Refused(_));
+    let mut writer = Writer { session, tenants, name, history: Vec::new(), tables: None };
+    if is_accepted && !there.leftovers.is_empty() {
+        writer.drop_leftovers(&there)?;
+        there = Entry::read(writer.session, tenants, &key, true)?;
+    }
+    if let Command::Remove(remove) = command
+        && is_accepted
+        && verdict.rows.is_empty()
+        && !remove.gray.is_empty()
+    {
+        // As in Nacos, stopping a release also deletes a row that only the old tables have.
+        writer.drop_legacy_gray(remove.gray)?;
     }
     let mut done = Done::new(verdict.answer, Vec::new());
     let Some(StoredRow::Config { formal, grays, .. }) = verdict.rows.first() else {
         // A client whose CAS failed must be able to read the current content immediately.
         return Ok(Done { entry: Some(there), ..done });
     };
-    let mut writer = Writer { session, tenants, name, history: Vec::new() };
     writer.remember(&verdict.history, &there)?;
     match command {
         Command::Publish(_) if gray.is_none() => {
@@ -64,7 +74,7 @@ pub fn change(
     }
     let is_gone = |row: &&Found<Gray>| !grays.iter().any(|gray| gray.name == row.what.name);
     for row in there.grays.iter().filter(is_gone) {
-        writer.session.write_if_unchanged(sql::DROP_GRAY, &[row.mark.id.into()])?;
+        writer.drop_gray(row.mark.id, &row.what.name)?;
     }
     done.history = writer.history;
     // Readers get the rows as the database has stored them, with its ids and times.
@@ -86,9 +96,18 @@ struct Writer<'a> {
     name: ConfigName<'a>,
     /// Numbers of the rows of history that were written.
     history: Vec<u64>,
+    /// See [`Writer::with_tables`].
+    tables: Option<Tables>,
 }
 
 impl<'a> Writer<'a> {
+    /// The session, and the schema as of this transaction. Only gray releases need it, and their
+    /// old tables may be dropped at any time.
+    fn with_tables(&mut self) -> Result<(&mut dyn Session, &Tables), Failure> {
+        let tables = self.tables.take().map_or_else(|| Tables::read(self.session), Ok)?;
+        Ok((self.session, self.tables.insert(tables)))
+    }
+
     /// The names of the namespace, each once, with the `src_ip` and `src_user` of its row.
     fn spellings(&self, variant: &Variant) -> Vec<(&'a str, [Value; 2])> {
         let [one, other] = self.tenants.of(self.name.namespace);
@@ -162,19 +181,40 @@ impl<'a> Writer<'a> {
     /// Deletes the rows that another server's deletion left behind, and keeps them in history.
     fn drop_leftovers(&mut self, there: &Entry) -> Result<(), Failure> {
         for (slot, old, gray) in there.variants().filter(|(it, ..)| there.leftovers.contains(it)) {
-            self.archive(&slot.tenant, old, gray, Operation::Delete)?;
+            self.archive(&slot.tenant, old, gray, Operation::Delete, "")?;
             match gray {
                 None => self.drop_config(slot.id)?,
-                Some(_) => self.session.write_if_unchanged(sql::DROP_GRAY, &[slot.id.into()])?,
+                Some(gray) => self.drop_gray(slot.id, &gray.name)?,
             }
         }
         Ok(())
     }
 
+    fn drop_gray(&mut self, id: u64, gray: &str) -> Result<(), Failure> {
+        self.drop_legacy_gray(gray)?;
+        let (session, tables) = self.with_tables()?;
+        if tables.has("config_info_gray", "") {
+            session.write_if_unchanged(sql::DROP_GRAY, &[id.into()])?;
+        }
+        Ok(())
+    }
+
+    fn drop_legacy_gray(&mut self, gray: &str) -> Result<(), Failure> {
+        let (name, tenants) = (self.name, self.tenants.of(self.name.namespace));
+        let (session, tables) = self.with_tables()?;
+        tenants.into_iter().try_for_each(|namespace| {
+            legacy_grays::remove(session, tables, ConfigName { namespace, ..name }, gray)
+        })
+    }
+
     fn put_gray(&mut self, gray: &Gray, there: &Entry) -> Result<(), Failure> {
         let variant = &gray.variant;
         let details = variant.details();
-        for (tenant, [ip, user]) in self.spellings(variant) {
+        for (tenant, by) in self.spellings(variant) {
+            let name = ConfigName { namespace: tenant, ..self.name };
+            let (session, tables) = self.with_tables()?;
+            legacy_grays::put(session, tables, name, gray, &by)?;
+            let [ip, user] = by;
             let about: [Value; 7] = [
                 rule_text(gray.rule()).as_str().into(),
                 details.app_name.into(),
@@ -200,17 +240,17 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Adds the rows of history, which hold the replaced content that was served. The config's
-    /// other row is archived as well if its content differs, or if it is deleted: servers find
-    /// deletions in history, under the name of the namespace that they use.
+    /// Adds the rows of history, which hold the replaced content that was served. Servers list
+    /// history and find deletions only under the name of the namespace that they use, so the other
+    /// name gets a copy. Any replaced row with another content is archived too.
     fn remember(&mut self, rows: &[HistoryRow], there: &Entry) -> Result<(), Failure> {
-        let tenant = self.name.namespace;
+        let [tenant, other] = self.tenants.of(self.name.namespace);
         for row in rows {
             let gray = row.gray.as_ref().map(|gray| {
                 let (kind, expression) = (gray.kind, &*gray.expression);
                 (&*gray.name, Rule { kind, expression, priority: gray.priority })
             });
-            self.add_history(&Revision {
+            let revision = Revision {
                 id: row.id,
                 tenant,
                 content: row.content.as_deref().unwrap_or_default(),
@@ -220,14 +260,19 @@ impl<'a> Writer<'a> {
                 comment: &row.comment,
                 operation: row.operation,
                 gray,
-            })?;
-            let name = gray.map(|(name, _)| name);
+            };
+            self.add_history(&revision)?;
+            let (name, mut needs_copy) = (gray.map(|(name, _)| name), other != tenant);
             for (slot, old, gray) in there.variants().filter(|(it, ..)| it.gray.as_deref() == name)
             {
-                let is_deleted = row.operation == Operation::Delete && slot.tenant != tenant;
-                if is_deleted || old.md5 != row.md5 {
-                    self.archive(&slot.tenant, old, gray, row.operation)?;
+                needs_copy &= slot.tenant == tenant;
+                if slot.tenant != tenant || old.md5 != row.md5 {
+                    self.archive(&slot.tenant, old, gray, row.operation, &row.source_ip)?;
                 }
+            }
+            if needs_copy {
+                let by = [&*row.source_ip, COPIER];
+                self.add_history(&Revision { tenant: other, by, comment: "", ..revision })?;
             }
         }
         Ok(())
@@ -240,6 +285,7 @@ impl<'a> Writer<'a> {
         old: &Variant,
         gray: Option<&Gray>,
         operation: Operation,
+        source_ip: &str,
     ) -> Result<(), Failure> {
         self.add_history(&Revision {
             id: old.id,
@@ -247,7 +293,7 @@ impl<'a> Writer<'a> {
             content: &old.content(),
             md5: old.md5,
             details: old.details(),
-            by: ["", COPIER],
+            by: [source_ip, COPIER],
             comment: "",
             operation,
             gray: gray.map(|gray| (&*gray.name, gray.rule())),
@@ -257,6 +303,11 @@ impl<'a> Writer<'a> {
     fn add_history(&mut self, revision: &Revision<'_>) -> Result<(), Failure> {
         let Revision { id, tenant, content, md5, details, by, comment, operation, gray } =
             *revision;
+        // Before 2.5, Nacos keeps no history of gray releases, and would take the row for a change
+        // of the formal config.
+        if gray.is_some() && !self.with_tables()?.1.has("his_config_info", "publish_type") {
+            return Ok(());
+        }
         let values = [
             id.into(),
             self.name.data_id.into(),

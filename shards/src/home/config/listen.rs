@@ -80,7 +80,7 @@ impl HomeState {
             self.mark_verified(index);
         } else {
             self.listeners.records[index].flags |= UNVERIFIED;
-            self.verify_later(Unverified::Listener(index));
+            self.verify_later(Unverified::Listener(index), [key.clone()]);
         }
         is_verified
     }

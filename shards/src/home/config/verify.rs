@@ -47,6 +47,10 @@ pub(crate) struct Verifier {
     covered: BTreeSet<Unverified>,
     /// Covered by a confirmed round, and not released yet.
     verified: BTreeSet<Unverified>,
+    /// The configs of the records in `next`, and of those in `covered`. A set that exceeds
+    /// [`crate::limits::CONFIGS_PER_ROUND_MAX`] stops growing and stands for all configs.
+    next_keys: BTreeSet<ConfigKey>,
+    covered_keys: BTreeSet<ConfigKey>,
     responses: VecDeque<DeferredResponse>,
     /// The number of contexts in `responses`.
     contexts: usize,

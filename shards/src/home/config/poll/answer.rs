@@ -34,14 +34,15 @@ impl HomeState {
             let seen = slot.get(name).and_then(|entry| entry.seen_by(labels));
             !seen.map_or(want.md5.is_empty(), |seen| seen.md5.is(&want.md5))
         };
-        let (mut changed, mut has_unverified) = (Vec::new(), false);
+        let (mut changed, mut unverified) = (Vec::new(), Vec::new());
         for want in poll.wants.iter().filter(differs) {
             if self.may_be_newer(Md5::parse(&want.md5)) {
-                has_unverified = true;
+                unverified.push(want.key.clone());
             } else {
                 changed.push(Changed { key: want.key.clone(), with_tenant: want.with_tenant });
             }
         }
+        let has_unverified = !unverified.is_empty();
         let hold_ms = poll.hold_ms.filter(|_| changed.is_empty());
         let (is_urgent, count) = (hold_ms.is_none(), poll.wants.len());
         let awaits_round = || {
@@ -65,7 +66,7 @@ impl HomeState {
         self.polls.arm(poll, deadline, &mut self.wheel);
         if has_unverified {
             self.polls.mark_unverified(poll, is_urgent, &self.config_tables);
-            self.verify_later(Unverified::Poll(poll));
+            self.verify_later(Unverified::Poll(poll), unverified);
         }
         Ok(())
     }

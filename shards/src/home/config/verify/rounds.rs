@@ -5,7 +5,10 @@ use crate::config::md5::Md5;
 use crate::durable::question::{StateQuery, StateReply};
 use crate::home::HomeState;
 use crate::home::turn::{Phase, Turn};
-use crate::limits::{DEFERRED_CONTEXTS_PER_CORE_MAX, LOOKS_PER_TURN_MAX, VERIFY_WAIT_MS};
+use crate::key::ConfigKey;
+use crate::limits::{
+    CONFIGS_PER_ROUND_MAX, DEFERRED_CONTEXTS_PER_CORE_MAX, LOOKS_PER_TURN_MAX, VERIFY_WAIT_MS,
+};
 use crate::message::CoreRequest;
 use crate::message::answer::Answer;
 use crate::message::waiter::Waiter;
@@ -21,9 +24,14 @@ impl HomeState {
         self.settings.configs_may_lag && copy.is_some()
     }
 
-    /// Queues a record for the next round.
-    pub(crate) fn verify_later(&mut self, record: Unverified) {
+    /// Queues a record, whose copies of these configs are unverified, for the next round.
+    pub(crate) fn verify_later(
+        &mut self,
+        record: Unverified,
+        keys: impl IntoIterator<Item = ConfigKey>,
+    ) {
         let verifier = &mut self.verifier;
+        add_keys(&mut verifier.next_keys, keys);
         verifier.covered.remove(&record);
         verifier.verified.remove(&record);
         verifier.next.insert(record);
@@ -110,11 +118,15 @@ impl HomeState {
         verifier.started += 1;
         (verifier.is_in_flight, verifier.is_overdue) = (true, false);
         move_all(&mut verifier.next, &mut verifier.covered);
+        add_keys(&mut verifier.covered_keys, std::mem::take(&mut verifier.next_keys));
+        let fits = verifier.covered_keys.len() <= CONFIGS_PER_ROUND_MAX;
+        let keys = fits.then(|| verifier.covered_keys.iter().cloned().collect());
+        self.counters.configs.unverified_over += u64::from(!fits);
         let timer = Timer::Verification(verifier.started as u32);
         self.wheel.insert(turn.lived_ms + u64::from(VERIFY_WAIT_MS), timer);
         let waiter = Waiter::of_verification(self.home);
         let request =
-            CoreRequest::ReadState { waiter, question: Box::new(StateQuery::SyncConfigs) };
+            CoreRequest::ReadState { waiter, question: Box::new(StateQuery::SyncConfigs(keys)) };
         self.lanes.send_or_queue(self.map.durable(), request, turn);
     }
 
@@ -127,6 +139,7 @@ impl HomeState {
         }
         (verifier.confirmed, verifier.is_stalled) = (verifier.started, false);
         move_all(&mut verifier.covered, &mut verifier.verified);
+        verifier.covered_keys.clear();
     }
 
     /// The timer of a round expired.
@@ -144,6 +157,16 @@ impl HomeState {
         if !std::mem::replace(&mut verifier.is_stalled, true) {
             self.counters.configs.withheld += (verifier.covered.len() + verifier.next.len()) as u64;
         }
+    }
+}
+
+/// Adds keys until the set exceeds [`CONFIGS_PER_ROUND_MAX`].
+fn add_keys(set: &mut BTreeSet<ConfigKey>, keys: impl IntoIterator<Item = ConfigKey>) {
+    for key in keys {
+        if set.len() > CONFIGS_PER_ROUND_MAX {
+            break;
+        }
+        set.insert(key);
     }
 }
 

@@ -1,17 +1,18 @@
 use super::*;
 use crate::config::md5::{Md5, md5_of};
-use crate::durable::question::StateReply;
+use crate::durable::question::{StateQuery, StateReply};
 use crate::home::config::fixture::{ConfigFixture, id, one_reply, pushes};
 use crate::home::fixture::requests;
 use crate::key::{ConfigName, ConnKey};
 use crate::limits::{
-    DEFERRED_CONTEXTS_PER_CORE_MAX, UNVERIFIED_NAMES_PER_CONNECTION_MAX, VERIFY_WAIT_MS,
+    CONFIGS_PER_ROUND_MAX, DEFERRED_CONTEXTS_PER_CORE_MAX, UNVERIFIED_NAMES_PER_CONNECTION_MAX,
+    VERIFY_WAIT_MS,
 };
 use crate::message::answer::{Answer, Refused};
 use crate::message::call::Call;
 use crate::message::config::{Call as ConfigCall, Poll, PollItem};
 use crate::message::effect::Effect;
-use crate::message::{CoreReply, Message};
+use crate::message::{CoreReply, CoreRequest, Message};
 use crate::settings::Settings;
 use nacre_proto::request::Kind;
 use serde_json::{Value, json};
@@ -124,6 +125,27 @@ fn a_response_waits_for_the_round_and_reflects_what_was_applied_meanwhile() {
     assert_eq!(notified(&effects), NONE);
     assert_eq!(notified(&node.publish("a", "v4")), ["a"]);
     assert_eq!(node.bench.home.counters.configs.withheld, 0);
+}
+
+#[test]
+fn a_round_names_its_configs_until_one_is_confirmed() {
+    let named = |effects: &[Effect]| {
+        let [CoreRequest::ReadState { question, .. }] = requests(effects)[..] else { panic!() };
+        let StateQuery::SyncConfigs(keys) = &**question else { panic!("{question:?}") };
+        keys.as_ref().map(|keys| keys.iter().map(|it| it.name().data_id).collect::<String>())
+    };
+    let (mut node, conn) = node();
+    assert_eq!(named(&listen(&mut node, conn, &[("a", "v0"), ("new", "")])).unwrap(), "a");
+    poll(&mut node, Some(30_000), &[("b", "x"), ("a", "v1")]);
+    assert_eq!(named(&end_round(&mut node, true)).unwrap(), "b");
+    end_round(&mut node, false);
+    assert_eq!(named(&pass(&mut node, WAIT_MS)).unwrap(), "b");
+    for number in 0..CONFIGS_PER_ROUND_MAX + 10 {
+        listen(&mut node, conn, &[(&number.to_string(), "x")]);
+    }
+    assert_eq!(node.bench.home.verifier.next_keys.len(), CONFIGS_PER_ROUND_MAX + 1);
+    assert_eq!(named(&end_round(&mut node, true)), None);
+    assert_eq!(node.bench.home.counters.configs.unverified_over, 1);
 }
 
 #[test]

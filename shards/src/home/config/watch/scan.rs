@@ -179,9 +179,9 @@ impl HomeState {
     /// The client may know configs that this node has yet to receive.
     fn withhold_deletions(&mut self, slot: u32, pattern: &Pattern, names: Vec<ConfigKey>) {
         let Some(fuzzy) = self.fuzzy_of::<Configs>(slot) else { return };
-        let fits = fuzzy.withhold_deletions(pattern, names);
+        let fits = fuzzy.withhold_deletions(pattern, names.clone());
         self.counters.configs.unverified_over += u64::from(!fits);
-        self.verify_later(Unverified::Watches(slot));
+        self.verify_later(Unverified::Watches(slot), names);
     }
 
     /// A round has confirmed that the configs that this node lacks are deleted.

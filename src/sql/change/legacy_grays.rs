@@ -1,0 +1,86 @@
+//! `config_info_beta` and `config_info_tag`, which hold the gray releases of Nacos before 2.5.
+//!
+//! An upgraded database keeps them. Later versions of Nacos write each beta or tag release to them
+//! as well, and at startup copy every row into `config_info_gray` that is missing or older there. A
+//! row that outlives its release would therefore start the release again.
+
+use crate::older::Tables;
+use crate::rows::hex;
+use crate::session::{Failure, Session, Value};
+use crate::statements as sql;
+use nacre_shards::config::entry::Gray;
+use nacre_shards::config::gray::{BETA, RuleKind, TAG_PREFIX};
+use nacre_shards::key::ConfigName;
+
+/// The row that corresponds to a gray variant.
+enum LegacyRow<'a> {
+    Beta,
+    Tag(&'a str),
+}
+
+impl<'a> LegacyRow<'a> {
+    /// `None`: the database has no table for a variant of this name.
+    fn new(tables: &Tables, gray: &'a str) -> Option<Self> {
+        let (row, table) = match gray {
+            BETA => (Self::Beta, "config_info_beta"),
+            _ => (Self::Tag(gray.strip_prefix(TAG_PREFIX)?), "config_info_tag"),
+        };
+        tables.has(table, "").then_some(row)
+    }
+
+    fn key(&self, name: ConfigName<'_>) -> Vec<Value> {
+        let mut key = vec![name.data_id.into(), name.group.into(), name.namespace.into()];
+        if let Self::Tag(tag) = *self {
+            key.push(tag.into());
+        }
+        key
+    }
+}
+
+/// Writes a gray variant under the tenant `name.namespace`; `by` is `src_ip` and `src_user`. Call
+/// it before writing `config_info_gray`, whose row must not be older.
+pub fn put(
+    session: &mut dyn Session,
+    tables: &Tables,
+    name: ConfigName<'_>,
+    gray: &Gray,
+    by: &[Value; 2],
+) -> Result<(), Failure> {
+    let Some(row) = LegacyRow::new(tables, &gray.name) else { return Ok(()) };
+    let (variant, rule) = (&gray.variant, gray.rule());
+    let details = variant.details();
+    let mut values: Vec<Value> =
+        vec![details.app_name.into(), (&*variant.content()).into(), (&*hex(variant.md5)).into()];
+    values.extend_from_slice(by);
+    let (update, insert) = match (&row, rule.kind) {
+        (LegacyRow::Beta, RuleKind::Beta) => {
+            values.extend([rule.expression.into(), details.encrypted_data_key.into()]);
+            (sql::SET_LEGACY_BETA, sql::ADD_LEGACY_BETA)
+        }
+        (LegacyRow::Tag(tag), RuleKind::Tag) if *tag == rule.expression => {
+            (sql::SET_LEGACY_TAG, sql::ADD_LEGACY_TAG)
+        }
+        // The name now has a rule that these tables cannot express.
+        _ => return remove(session, tables, name, &gray.name),
+    };
+    values.extend(row.key(name));
+    if session.write(update, &values)? == 0 {
+        session.write(insert, &values)?;
+    }
+    Ok(())
+}
+
+/// Deletes a gray variant under the tenant `name.namespace`, if it has a row.
+pub fn remove(
+    session: &mut dyn Session,
+    tables: &Tables,
+    name: ConfigName<'_>,
+    gray: &str,
+) -> Result<(), Failure> {
+    let Some(row) = LegacyRow::new(tables, gray) else { return Ok(()) };
+    let statement = match row {
+        LegacyRow::Beta => sql::DROP_LEGACY_BETA,
+        LegacyRow::Tag(_) => sql::DROP_LEGACY_TAG,
+    };
+    session.write(statement, &row.key(name)).map(drop)
+}

@@ -1,0 +1,119 @@
+//! Brings the configs that a verification round names up to date.
+//!
+//! A poll compares one page, so it proves nothing about a config on another. A round therefore
+//! compares the rows of its own configs, which also makes it independent of the other tables.
+
+use super::{Follower, Sink};
+use crate::entry::{Slot, named_batch};
+use crate::limits::{CONFIGS_PER_BATCH, READ_TIME_PER_POLL};
+use crate::rows::Mark;
+use crate::session::{Failure, Session};
+use crate::statements as sql;
+use nacre_shards::key::ConfigKey;
+use std::time::Instant;
+
+/// The configs that a round has yet to verify.
+#[derive(Debug)]
+pub enum Verification {
+    Configs(Vec<ConfigKey>),
+    /// Waits for a pass over both tables.
+    All,
+}
+
+impl Follower {
+    /// Begins to verify these configs, or all.
+    pub fn begin_verification(&mut self, keys: Option<Vec<ConfigKey>>) -> Verification {
+        if keys.is_none() {
+            self.resync();
+        }
+        keys.map_or(Verification::All, Verification::Configs)
+    }
+
+    /// Continues a verification for up to [`READ_TIME_PER_POLL`]. Returns whether it is complete.
+    ///
+    /// # Errors
+    /// See [`Failure`]. The verification can be continued later.
+    pub fn verify(
+        &mut self,
+        session: &mut dyn Session,
+        verification: &mut Verification,
+        now: Instant,
+        sink: Sink<'_>,
+    ) -> Result<bool, Failure> {
+        let keys = match verification {
+            _ if !self.reads_configs => return Ok(true),
+            Verification::Configs(keys) => keys,
+            Verification::All => {
+                let awaits_restore = self.configs.awaits_restore() || self.grays.awaits_restore();
+                return Ok(!self.is_behind() && self.retries.is_empty() && !awaits_restore);
+            }
+        };
+        // The keys from `end` on were compared in this call and are undecided.
+        let mut end = keys.len();
+        while end > 0 && now.elapsed() < READ_TIME_PER_POLL {
+            let start = end.saturating_sub(CONFIGS_PER_BATCH);
+            let undecided = self.verify_batch(session, &keys[start..end], sink)?;
+            keys.splice(start..end, undecided);
+            end = start;
+        }
+        Ok(keys.is_empty())
+    }
+
+    /// Reads the configs whose rows have changed. Returns those whose rows are gone: only the poll
+    /// can tell a deletion from a restore.
+    fn verify_batch(
+        &mut self,
+        session: &mut dyn Session,
+        keys: &[ConfigKey],
+        sink: Sink<'_>,
+    ) -> Result<Vec<ConfigKey>, Failure> {
+        let mut undecided = Vec::new();
+        let [formals, grays] = match self.read_marks(session, keys) {
+            // Clients choose the names. The database stores no name that it cannot compare.
+            Err(Failure::Refused(_)) => {
+                for key in keys.chunks(1).filter(|_| keys.len() > 1) {
+                    undecided.extend(self.verify_batch(session, key, sink)?);
+                }
+                return Ok(undecided);
+            }
+            marks => marks?,
+        };
+        for key in keys {
+            let is_own = |mark: &&Mark| mark.key.as_ref() == Some(key);
+            let is_changed = self.changed.contains(key)
+                || self.retries.contains(key)
+                || formals.iter().filter(is_own).any(|mark| !self.configs.is_unchanged(mark))
+                || grays.iter().filter(is_own).any(|mark| !self.grays.is_unchanged(mark));
+            if is_changed {
+                self.refresh(session, key, sink)?;
+                continue;
+            }
+            let is_gone = |slot: &Slot| {
+                let marks = if slot.gray.is_some() { &grays } else { &formals };
+                !marks.iter().filter(is_own).any(|mark| mark.id == slot.id)
+            };
+            if self.slots.get(key).is_some_and(|slots| slots.iter().any(is_gone)) {
+                self.configs.hurry();
+                self.grays.hurry();
+                undecided.push(key.clone());
+            }
+        }
+        Ok(undecided)
+    }
+
+    /// The rows of these configs in `config_info` and in `config_info_gray`.
+    fn read_marks(
+        &self,
+        session: &mut dyn Session,
+        keys: &[ConfigKey],
+    ) -> Result<[Vec<Mark>; 2], Failure> {
+        let (values, mut tables) = (named_batch(self.tenants, keys), [Vec::new(), Vec::new()]);
+        for (statement, marks) in sql::MARKS_OF_CONFIG.into_iter().zip(&mut tables) {
+            let statement = sql::for_several(statement, CONFIGS_PER_BATCH);
+            session.each(&statement, &values, &mut |mut row| {
+                marks.push(Mark::read(&mut row, self.tenants).0);
+            })?;
+        }
+        Ok(tables)
+    }
+}
