@@ -2,12 +2,13 @@
 
 use super::namespaces::Namespaces;
 use super::objects::{Metadata, Port, Service, Slice};
+use nacre_shards::naming::host::KUBERNETES_MARKS;
 use std::collections::BTreeMap;
 
 /// In the metadata of each instance that comes from Kubernetes: its service there. One key for
 /// those that the settings publish, one for those of `ServiceDiscovery` resources.
-pub const BY_SETTINGS: &str = "kubernetes.service";
-pub const BY_DISCOVERY: &str = "kubernetes.discovery";
+pub const BY_SETTINGS: &str = KUBERNETES_MARKS[0];
+pub const BY_DISCOVERY: &str = KUBERNETES_MARKS[1];
 
 /// A key of the metadata and its value. Only instances that have it are ever changed or removed.
 #[derive(Debug, Clone, Copy)]

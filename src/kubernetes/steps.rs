@@ -9,9 +9,9 @@ use super::publication::{BY_DISCOVERY, BY_SETTINGS, Instance, Mark, Publication}
 use nacre_proto::naming::Instance as Described;
 use nacre_proto::text::Pairs;
 use nacre_shards::key::{NameError, ServiceKey};
-use nacre_shards::message::call::{Address, Call, Cluster, Name, Settings};
-use nacre_shards::naming::host::{DEFAULT_CLUSTER, Host};
-use nacre_shards::naming::replicated::{Checker, Entry};
+use nacre_shards::message::call::{Address, Call, Name, Settings};
+use nacre_shards::naming::host::Host;
+use nacre_shards::naming::replicated::Entry;
 use std::collections::BTreeMap;
 
 /// The next step for one service.
@@ -66,13 +66,7 @@ pub fn publish(wanted: &Publication, mark: Mark<'_>, entry: Option<&Entry>) -> S
         return step;
     }
     let known = |ip: &str, port| entry.and_then(|entry| entry.instance(ip, port));
-    // An operator's edit, even of the weight alone, also pins `enabled`. Clients would then still
-    // get an endpoint that is not ready, so it is deregistered instead.
-    let mut instances = wanted.instances.clone();
-    instances.retain(|(ip, port), instance| {
-        let edit = entry.and_then(|entry| entry.override_of(ip, *port, DEFAULT_CLUSTER));
-        instance.is_ready || edit.is_none_or(|edit| edit.enabled != Some(true))
-    });
+    let instances = &wanted.instances;
     let has_leftovers = entry.into_iter().flat_map(|entry| &entry.instances).any(|kept| {
         let address = (kept.host.ip().to_owned(), kept.host.port());
         is_of_controller(&kept.host, mark) && !instances.contains_key(&address)
@@ -81,7 +75,7 @@ pub fn publish(wanted: &Publication, mark: Mark<'_>, entry: Option<&Entry>) -> S
     let weight = if has_leftovers { CONTROLLER_WEIGHT } else { 1.0 };
     let mut calls = Vec::new();
     // What has come is registered first: no list gets shorter than it must.
-    for ((ip, port), instance) in &instances {
+    for ((ip, port), instance) in instances {
         let is_same = match known(ip, *port) {
             // It is an endpoint of this Service, so it is adopted.
             Some(kept) if is_of_controller(&kept.host, mark) => false,
@@ -93,7 +87,7 @@ pub fn publish(wanted: &Publication, mark: Mark<'_>, entry: Option<&Entry>) -> S
             calls.push(register(&key, ip, *port, instance, weight));
         }
     }
-    calls.extend(gone(&key, mark, entry, &instances));
+    calls.extend(gone(&key, mark, entry, instances));
     match calls.is_empty() {
         true if has_leftovers => Step::Impossible(BY_CONTROLLER),
         true => Step::Done,
@@ -107,8 +101,7 @@ pub fn withdraw(key: &ServiceKey, mark: Mark<'_>, entry: Option<&Entry>) -> Step
     if calls.is_empty() { Step::Done } else { Step::Calls(calls) }
 }
 
-/// A service is made before its instances, and its health checks are turned off: Kubernetes decides
-/// who is ready. `None`: it is there.
+/// Creates the service before its instances. `None`: it exists, and keeps its settings.
 fn prepare(key: &ServiceKey, entry: Option<&Entry>, is_empty: bool) -> Option<Step> {
     let Some(entry) = entry else {
         let settings = Settings::default();
@@ -116,20 +109,8 @@ fn prepare(key: &ServiceKey, entry: Option<&Entry>, is_empty: bool) -> Option<St
         return (!is_empty).then(|| Step::Calls(vec![create]));
     };
     let is_ephemeral = entry.explicit.as_ref().is_some_and(|explicit| explicit.ephemeral);
-    if is_empty || entry.checker(DEFAULT_CLUSTER).0 == Checker::None {
-        return None;
-    }
-    if is_ephemeral && entry.instances.is_empty() {
-        return Some(Step::Impossible(BY_CLIENTS));
-    }
-    let cluster = Cluster {
-        name: DEFAULT_CLUSTER.to_owned(),
-        check_port: 80,
-        use_instance_port: true,
-        checker: Checker::None.json(),
-        metadata: String::new(),
-    };
-    Some(Step::Calls(vec![Call::SetCluster { name: name(key), cluster }]))
+    (is_ephemeral && !is_empty && entry.instances.is_empty())
+        .then_some(Step::Impossible(BY_CLIENTS))
 }
 
 fn is_equal(host: &Host, instance: &Instance, weight: f64) -> bool {

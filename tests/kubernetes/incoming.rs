@@ -59,8 +59,39 @@ fn kubernetes_decides_despite_changes_made_in_nacre() {
     must(&node, "PUT", &format!("{instance}&weight=5"));
     kube.set_endpoints("orders", &["192.0.2.1!"]);
     until("clients get no instance", || listed(port, "prod", "orders")["hosts"] == json!([]));
+    let all = "/nacos/v1/ns/catalog/instances?namespaceId=prod&serviceName=KUBERNETES@@orders&\
+               clusterName=DEFAULT&pageNo=1&pageSize=9";
+    let all = get_text(port, all).expect("a response");
+    assert!(all.contains("192.0.2.1"), "without its instance, the edit would expire: {all}");
     kube.set_endpoints("orders", &["192.0.2.1"]);
     wait_for(port, "orders", &["192.0.2.1"]);
+    assert_eq!(listed(port, "prod", "orders")["hosts"][0]["weight"], 5.0);
+}
+
+#[test]
+fn other_instances_of_an_imported_service_keep_their_health_checks() {
+    let Some(kube) = Namespace::create() else { return };
+    let node = kube.start(&IMPORT);
+    let port = node.http_port();
+    let process = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let address = process.local_addr().expect("an address");
+    let register = |service| {
+        let name = format!("namespaceId=prod&groupName=KUBERNETES&serviceName={service}");
+        let place = format!("ip=127.0.0.1&port={}&ephemeral=false", address.port());
+        must(&node, "POST", &format!("ns/instance?{name}&{place}"));
+    };
+    register("before");
+    for service in ["before", "after"] {
+        kube.run(service, &["192.0.2.1"]);
+        until("it is imported", || {
+            addresses(port, "prod", service).contains(&"192.0.2.1:8080".to_owned())
+        });
+    }
+    register("after");
+    drop(process);
+    for service in ["before", "after"] {
+        wait_for(port, service, &["192.0.2.1"]);
+    }
 }
 
 #[test]
@@ -110,6 +141,9 @@ fn instances_that_were_not_imported_stay() {
     kube.run("theirs", &["192.0.2.1"]);
     kube.run("mixed", &["192.0.2.1"]);
     wait_for(port, "mixed", &["192.0.2.1"]);
+    let cluster = "namespaceId=prod&serviceName=KUBERNETES@@mixed&clusterName=DEFAULT&checkPort=80&\
+                   useInstancePort4Check=true&healthChecker=%7B%22type%22:%22NONE%22%7D";
+    must(&node, "PUT", &format!("ns/cluster?{cluster}"));
     must(&node, "POST", &format!("{instance}&serviceName=mixed&ephemeral=false"));
     wait_for(port, "mixed", &["127.0.0.9", "192.0.2.1"]);
     until("the metrics name the Service", || kube.has_problem(&node, "theirs", "error"));

@@ -230,10 +230,16 @@ impl Entry {
         (checker.unwrap_or(Checker::None), port)
     }
 
+    /// How one instance is checked. An imported one is exempt, so that the import need not change
+    /// the checker of a cluster that it shares with other instances.
+    pub fn checker_of(&self, host: &Host) -> (Checker, Option<i32>) {
+        if host.is_from_kubernetes() { (Checker::None, None) } else { self.checker(host.cluster()) }
+    }
+
     /// The health check of one instance.
     pub fn checked(&self, kept: &PersistentInstance) -> Checked {
         let host = &kept.host;
-        let (checker, port) = self.checker(host.cluster());
+        let (checker, port) = self.checker_of(host);
         let asked = host.grpc_check().filter(|_| checker == Checker::Tcp);
         let (port, grpc_service) = match asked {
             Some((port, service)) => (Some(port), Some(service)),
@@ -300,7 +306,9 @@ impl Override {
             }
             pairs
         });
-        host.edited(&Edit { weight: self.weight, enabled: self.enabled, metadata })
+        // Nacos' API sets `enabled` with every edit. That must not list a pod that is not ready.
+        let enabled = self.enabled.filter(|_| host.enabled() || !host.is_from_kubernetes());
+        host.edited(&Edit { weight: self.weight, enabled, metadata })
     }
 }
 
@@ -362,6 +370,20 @@ mod tests {
             if let Some(checker) = expected {
                 assert_eq!(Checker::parse(&checker.json()), Some(checker), "{json}");
             }
+        }
+    }
+
+    #[test]
+    fn only_imported_instances_are_exempt_from_checks() {
+        let key = ServiceKey::from_valid("n", "g", "s");
+        let entry = Entry { key, explicit: None, instances: [].into(), overrides: [].into() };
+        for (mark, expected) in [("kubernetes.service", Checker::None), ("zone", Checker::Tcp)] {
+            let (ip, metadata) = (Some("192.0.2.1".into()), [(mark, "a")].into_iter().collect());
+            let instance =
+                Instance { ip, port: 80, metadata, ephemeral: false, ..Instance::default() };
+            let now = Now { tick_ms: 0, unix_ms: 0 };
+            let host = Host::new(&instance, &entry.key, &mut Ids::new(Core(0)), now);
+            assert_eq!(entry.checked(&PersistentInstance { revision: 1, host }).checker, expected);
         }
     }
 

@@ -124,7 +124,7 @@ impl EventRecorder {
     pub(super) fn record_replicated(&mut self, now: Now, service: &Service, earlier: &[Host]) {
         let is_checked = |host: &Host| {
             let entry = service.entry();
-            entry.is_none_or(|entry| entry.checker(host.cluster()).0 != Checker::None)
+            entry.is_none_or(|entry| entry.checker_of(host).0 != Checker::None)
         };
         for (kind, host) in differences(earlier, &all(service), &self.hasher) {
             let cause = match kind {

@@ -11,6 +11,10 @@ const PORT: &str = "preserved.health.grpc.port";
 const SERVICE: &str = "preserved.health.grpc.service";
 const TLS: &str = "preserved.health.grpc.tls";
 
+/// The metadata keys of instances that were imported from Kubernetes: because of the settings, and
+/// because of a `ServiceDiscovery`.
+pub const KUBERNETES_MARKS: [&str; 2] = ["kubernetes.service", "kubernetes.discovery"];
+
 /// Whether an instance asks for gRPC checks. Kept apart from the metadata, since it is looked at
 /// with each registration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -39,6 +43,14 @@ pub enum CheckStatus {
 }
 
 impl Host {
+    /// Whether it was imported from Kubernetes, which then decides whether it is ready.
+    pub fn is_from_kubernetes(&self) -> bool {
+        !self.ephemeral() && {
+            let metadata = self.pairs();
+            KUBERNETES_MARKS.iter().any(|key| metadata.get(key).is_some())
+        }
+    }
+
     /// Whether it asks for health checks over gRPC.
     pub fn asks_for_checks(&self) -> bool {
         self.asks != CheckOptIn::No
