@@ -169,6 +169,8 @@ pub struct Counts {
     pub listened: usize,
     /// Long polls held open.
     pub polls: usize,
+    /// See [`crate::limits::POLL_RECEIPTS_MAX`].
+    pub poll_receipts_evicted: u64,
     /// Fuzzy patterns of configs that are watched.
     pub config_patterns: usize,
     /// Notifications waiting to be sent: single ones, and configs whose fan-out is in progress.

@@ -149,7 +149,7 @@ impl HomeState {
             }
             Message::Stopping => {
                 self.stop();
-                self.polls.answer_all(turn);
+                self.polls.answer_all(&self.config_tables, turn);
                 self.send_deferred_responses(turn);
             }
             Message::Connected { conn, peer, id_ms } => self.connected(conn, peer, id_ms, turn),
@@ -244,6 +244,9 @@ impl HomeState {
             }
             CoreReply::ConfigsChanged { changes } => {
                 self.rights_changed();
+                for change in changes.iter().filter(|change| change.told) {
+                    self.polls.receipts.begin(&change.key, turn);
+                }
                 self.configs_changed(&changes);
             }
             CoreReply::ServicesChanged => unreachable!("handled by `Shard`"),

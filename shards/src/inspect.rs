@@ -72,7 +72,7 @@ impl HomeState {
     }
 
     /// The client's setup, if it has sent one.
-    fn profile_of(&self, connection: &Connection) -> Option<&Profile> {
+    pub(crate) fn profile_of(&self, connection: &Connection) -> Option<&Profile> {
         (connection.profile != END).then(|| self.profiles.get(connection.profile))
     }
 
@@ -121,11 +121,7 @@ impl HomeState {
         for index in &everybody[start..end] {
             told.subscribers.extend(match topic {
                 Topic::Service(_) => self.subscriber::<Services>(*index, clock, &pushes),
-                Topic::Config(_) => {
-                    let md5 = self.listeners.records[*index].client.md5;
-                    let told = self.subscriber::<Configs>(*index, clock, &pushes);
-                    told.map(|told| SubscriberTrace { has: md5, ..told })
-                }
+                Topic::Config(key) => self.listener(key, *index, clock, &pushes),
             });
         }
         told.next = (end < everybody.len()).then_some(end as u32);
@@ -138,6 +134,25 @@ impl HomeState {
             });
         }
         InspectionReply::SubscriberTrace(Box::new(told))
+    }
+
+    pub(crate) fn look_at_poll_receipts(&self, key: &ConfigKey, lived_ms: u64) -> InspectionReply {
+        InspectionReply::PollReceipts(self.polls.receipts_of(key, &self.config_tables, lived_ms))
+    }
+
+    fn listener(
+        &self,
+        key: &ConfigKey,
+        index: u32,
+        clock: Clock,
+        pushes: &PushTraces,
+    ) -> Option<SubscriberTrace> {
+        let record = &self.listeners.records[index];
+        let client = self.listener_labels(self.table.at(record.conn)?);
+        let entry = self.config_tables.get(key.name());
+        let served = entry.and_then(|entry| Some(entry.seen_by(client.labels())?.md5));
+        let trace = self.subscriber::<Configs>(index, clock, pushes)?;
+        Some(SubscriberTrace { has: record.client.md5, served, ..trace })
     }
 
     fn subscriber<M: PushModule>(
@@ -172,6 +187,7 @@ impl HomeState {
             app: profile.map(|profile| profile.app.clone()).unwrap_or_default(),
             revision: 0,
             has: None,
+            served: None,
             stage: Stage::Asked,
             held: false,
             congested: connection.congested,

@@ -128,6 +128,15 @@ pub const POLL_KEYS_PER_CORE_MAX: usize = 1 << 20;
 /// vanished is only detected when the response is written.
 pub const POLL_MS_MAX: u32 = 600_000;
 
+/// How long after a change its polls are counted for `--wait`. A client that does not poll again
+/// may have exited, so it cannot count as outdated forever.
+pub const POLL_RECEIPT_MS: u64 = 300_000;
+
+/// Changes whose polls one core counts, and counts (one for each change, address and tag, some 150
+/// bytes). Beyond either, the oldest changes are forgotten, and counted.
+pub const POLL_RECEIPT_CHANGES_MAX: usize = 4_096;
+pub const POLL_RECEIPTS_MAX: usize = 32_768;
+
 /// Polls answered in one turn. Each wakes a task of some 20 µs, all before the next turn. So 15,000
 /// are answered within a second, and other requests wait for a few milliseconds at most.
 pub const POLLS_PER_TURN_MAX: usize = 256;

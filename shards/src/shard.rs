@@ -417,6 +417,7 @@ fn counts_of(home: &HomeState, owner: &OwnerState) -> Counts {
         listeners: home.listeners.records.len(),
         listened: home.listeners.topics.len(),
         polls: home.polls.len(),
+        poll_receipts_evicted: home.polls.receipts.evicted,
         config_patterns: home.config_patterns.len(),
         notifications_waiting: home.listeners.ready.len() + home.listeners.fanning.len(),
         pushes_waiting: home.subscriptions.ready.len() + home.subscriptions.fanning.len(),
@@ -466,6 +467,7 @@ fn look_at(
         Inspection::Subscribers { services } => home.count_subscribers(services),
         Inspection::Listeners { configs } => home.count_listeners(configs),
         Inspection::SubscriberTrace { topic, from } => home.look_at_told(clock, topic, *from),
+        Inspection::PollReceipts { config } => home.look_at_poll_receipts(config, lived_ms),
         Inspection::Connections { id, from } => {
             home.look_at_connections(clock, id.as_deref(), *from)
         }

@@ -181,6 +181,14 @@ fn wait_expects_long_polling_clients_to_return() {
     let output = cli.start("config put p - --wait --wait-timeout 1", "third").exits(6);
     assert_contains(&output.stderr, "listener 127.0.0.1");
     once.join().unwrap().expect("a response");
-    let output = cli.start("config put p - --wait", "third").exits(0);
-    assert_contains(&output.stderr, "listeners that are up to date: 0;");
+    // A repeated command still waits for the client, until it polls with the new content.
+    let output = cli.start("config put p - --wait --wait-timeout 1", "third").exits(6);
+    assert_contains(&output.stderr, "listener 127.0.0.1 (long polling)");
+    let md5 = cli.json("config get p")["md5"].as_str().unwrap().to_owned();
+    http::send_ok(
+        &server,
+        "POST",
+        &format!("/nacos/v1/cs/configs/listener?Listening-Configs=p%02DEFAULT_GROUP%02{md5}%01"),
+    );
+    cli.start("config put p - --wait", "third").exits(0);
 }

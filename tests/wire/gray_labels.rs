@@ -57,6 +57,11 @@ fn a_release_reaches_the_listeners_whose_labels_match() {
     assert_eq!(publish(&server, id, "north", "zone=north", 0).json()["data"], true);
     wait_notified(&north);
     assert!(listen(&north, id, &formal) && !listen(&south, id, &formal));
+    let up_to_date = || {
+        let path = format!("/nacos/v3/console/cs/config/delivery?groupName=g&dataId={id}");
+        send_ok(&server, "GET", &path).json()["data"]["haveNewest"].take()
+    };
+    assert_eq!(up_to_date(), 1, "the matching client still has the formal content");
     let gray = query(&north, id);
     let shown = ["content", "contentType", "beta", "tag"].map(|key| gray[key].clone());
     assert_eq!(shown, [json!("north"), json!("yaml"), json!(false), Value::Null]);
@@ -64,9 +69,11 @@ fn a_release_reaches_the_listeners_whose_labels_match() {
 
     // A new rule with the same content moves the release to other clients.
     assert_eq!(publish(&server, id, "north", "zone=south", 0).status, 200);
+    assert_eq!(up_to_date(), 0, "each client has the content of the other");
     wait_notified(&south);
     assert_eq!(query(&south, id)["content"], "north");
     assert_eq!(query(&north, id)["content"], "formal");
+    assert_eq!(up_to_date(), 2);
 
     send_ok(&server, "DELETE", &format!("{GRAY}&dataId={id}&grayName=north"));
     wait_notified(&south);

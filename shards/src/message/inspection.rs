@@ -31,6 +31,8 @@ pub enum Inspection {
     Listeners { configs: Vec<ConfigKey> },
     /// The subscribers of a topic with their recent pushes, starting at this position.
     SubscriberTrace { topic: Topic, from: u32 },
+    /// The counts of the long polls here since each recent change of a config.
+    PollReceipts { config: ConfigKey },
     /// Connections at home here with all data of their setups, starting at this slot. With an id,
     /// only that connection.
     Connections { id: Option<Box<str>>, from: u32 },
@@ -130,6 +132,7 @@ pub enum InspectionReply {
     /// Number of the latest change.
     ListChange(u64),
     SubscriberTrace(Box<TopicTrace>),
+    PollReceipts(Vec<PollReceipt>),
     Connections {
         rows: Vec<clients::ConnectionRow>,
         next: Option<u32>,
@@ -235,6 +238,8 @@ pub struct SubscriberTrace {
     pub revision: u64,
     /// For a listener: the md5 of the content it has.
     pub has: Option<Md5>,
+    /// For a listener: the md5 of the variant that its address, tag and labels select.
+    pub served: Option<Md5>,
     pub stage: Stage,
     /// A newer state waits for the acknowledgement.
     pub held: bool,
@@ -242,6 +247,23 @@ pub struct SubscriberTrace {
     pub congested: bool,
     /// The latest pushes, oldest first.
     pub pushes: Vec<PushTrace>,
+}
+
+/// The long polls of one address and tag on one core, between a change of a config and the next.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PollReceipt {
+    pub ip: Box<str>,
+    pub tag: Box<str>,
+    /// Identifies the variant that these clients are served, on all nodes.
+    pub version: u64,
+    /// When the core learned of the change, Unix ms.
+    pub changed_ms: u64,
+    /// Clients whose held poll the change made outdated.
+    pub notified: u32,
+    /// Clients that have polled with the new content.
+    pub returned: u32,
+    /// A poll arrived with other content.
+    pub has_outdated_poll: bool,
 }
 
 /// The push state of a subscriber.

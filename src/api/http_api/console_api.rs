@@ -9,6 +9,7 @@ mod health;
 mod locks;
 mod me;
 pub(super) mod nodes;
+mod polls;
 mod rules;
 mod troubles;
 
@@ -93,6 +94,7 @@ async fn own(api: &Api, question: &Question) -> Result<Value, Refused> {
             clients::own(api, text, *stuck, *from, *rows).await
         }
         Question::Client { id } => clients::own_one(api, id).await,
+        Question::PollReceipts(name) => polls::own(api, name).await,
         Question::Delivery { of, name } => delivery::own(api, *of, name).await,
         Question::Troubles => troubles::own(api).await,
         Question::Subscribers { of, from, rows } => {

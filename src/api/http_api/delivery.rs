@@ -4,8 +4,6 @@
 use super::console_api::{Followed, everywhere};
 use super::input::Input;
 use super::{Api, Outcome, Refused, response, strange};
-use nacre_shards::config::entry::Entry;
-use nacre_shards::config::gray::{Labels, RuleKind};
 use nacre_shards::key::{ConfigKey, ServiceKey};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::inspection::{
@@ -36,20 +34,10 @@ struct Delivery {
 pub(super) async fn of_config(api: &Api, key: ConfigKey) -> Outcome {
     let entry = api.tables.get(key.name());
     let topic = Topic::Config(key);
-    let all = gather(api, &topic, |client| has_newest(entry.as_deref(), client)).await?;
+    let all = gather(api, &topic, |client| client.has == client.served).await?;
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
     let md5 = formal.map(|formal| String::from_utf8_lossy(&formal.md5.hex()).into_owned());
     Ok(shown(Delivery { md5: Some(md5.unwrap_or_default()), ..all }))
-}
-
-/// Whether a client has what it is given: its beta, the text of its tag, or that of everybody.
-fn has_newest(entry: Option<&Entry>, client: &SubscriberTrace) -> bool {
-    let Some(entry) = entry else { return client.has.is_none() };
-    let given = entry.seen_by(Labels::new(&client.ip, None));
-    // Its tag and its labels are not in the trace.
-    let mut tagged = entry.grays.iter().filter(|gray| gray.rule().kind != RuleKind::Beta);
-    client.has == given.map(|given| given.md5)
-        || tagged.any(|gray| client.has == Some(gray.variant.md5))
 }
 
 /// The subscribers of a service: `/v3/console/ns/service/delivery`.
@@ -58,7 +46,7 @@ pub(super) async fn of_service(api: &Api, input: &Input<'_>) -> Outcome {
     let key = key_of(&name, false)?;
     // Refuses names that are wrong, and services that are not there.
     api.ask(Call::Service { name, with_instances: false }).await?;
-    everywhere(api, Followed::Service, [key.namespace(), key.group(), key.service()]).await
+    everywhere(api, Followed::Service, [key.namespace(), key.group(), key.service()], false).await
 }
 
 /// The subscribers on this node.

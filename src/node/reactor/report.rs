@@ -277,6 +277,7 @@ fn config_counters(metrics: &metrics::Core, counts: &Counts) {
     metrics.set(Counter::LimitUnverifiedConfigs, configs.unverified_over);
     metrics.set(Counter::ConfigPolls, configs.polls);
     metrics.set(Counter::LimitPolls, configs.polls_refused);
+    metrics.set(Counter::LimitPollReceipts, counts.poll_receipts_evicted);
     metrics.gauge(Gauge::LongPolls, counts.polls as u64);
     metrics.set(Counter::LimitListeners, configs.listeners_refused);
     metrics.set(Counter::LimitConfigPatterns, configs.patterns_refused);

@@ -78,6 +78,7 @@ entries! {
         LimitConfigMatches ["limit" = "config_fuzzy_matches"],
         LimitAsks ["limit" = "asks_under_way"],
         LimitPolls ["limit" = "long_polls"],
+        LimitPollReceipts ["limit" = "poll_receipts"],
         LimitLockClaims ["limit" = "locks"],
         LimitLockWaiters ["limit" = "lock_waiters"],
         LimitDelayed ["limit" = "delayed_answers"],

@@ -22,10 +22,12 @@ pub struct Expected {
     pub pollers: Pollers,
 }
 
-/// The long-polling clients before a change. The server forgets such a client when it responds, so
-/// only its next poll shows that it has the new version.
+/// The long-polling clients before a change, if a node runs an earlier release. Such a node forgets
+/// a client when it responds, so the same number of polls must return.
 #[derive(Default)]
 pub struct Pollers {
+    /// The server does not report outdated long-polling clients.
+    is_counted_here: bool,
     count: u64,
     /// Also includes gRPC listeners, which the route does not distinguish.
     addresses: Vec<String>,
@@ -43,6 +45,15 @@ struct Report {
     /// The nodes that did not respond.
     silent: Vec<String>,
     versions: Option<Vec<NodeVersion>>,
+    /// `None` if a node runs an earlier release.
+    outdated_polls: Option<OutdatedPolls>,
+}
+
+#[derive(Deserialize)]
+struct OutdatedPolls {
+    count: usize,
+    /// At most 100.
+    addresses: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -68,10 +79,12 @@ impl Pollers {
         if report.versions.is_none() {
             return Err(Error::Request("--wait requires a newer server".to_owned()));
         }
-        if report.long_polls == 0 {
-            return Ok(Self::default());
+        let is_counted_here = report.outdated_polls.is_none();
+        if !is_counted_here || report.long_polls == 0 {
+            return Ok(Self { is_counted_here, ..Self::default() });
         }
         Ok(Self {
+            is_counted_here,
             count: report.long_polls,
             addresses: addresses(session, key)?.into_keys().collect(),
             replaced_md5: replaced_md5.unwrap_or_default().to_owned(),
@@ -80,7 +93,8 @@ impl Pollers {
 }
 
 fn report(session: &Session, key: &Key) -> Result<Report, Error> {
-    session.client.get("/v3/console/cs/config/delivery", &key.pairs(session))
+    let pairs = [&key.pairs(session)[..], &[("outdatedPolls", "true")]].concat();
+    session.client.get("/v3/console/cs/config/delivery", &pairs)
 }
 
 /// The MD5 that each listening address has.
@@ -94,7 +108,7 @@ fn addresses(session: &Session, key: &Key) -> Result<BTreeMap<String, String>, E
     Ok(session.client.get::<Response>(path, &key.pairs(session))?.listeners_status)
 }
 
-/// The nodes and gRPC listeners that are not known to have the version.
+/// The nodes and listeners that are not known to have the version.
 fn outdated(report: &Report, md5: &str) -> Vec<String> {
     let mut found = Vec::new();
     for node in &report.silent {
@@ -120,6 +134,13 @@ fn outdated(report: &Report, md5: &str) -> Vec<String> {
     if unnamed > 0 {
         found.push(crate::output::count(unnamed, "more listener"));
     }
+    if let Some(OutdatedPolls { count, addresses }) = &report.outdated_polls {
+        found.extend(addresses.iter().map(|address| format!("listener {address} (long polling)")));
+        let unnamed = count.saturating_sub(addresses.len());
+        if unnamed > 0 {
+            found.push(crate::output::count(unnamed, "more long-polling listener"));
+        }
+    }
     found
 }
 
@@ -129,6 +150,9 @@ fn pending(session: &Session, expected: &Expected) -> Result<(Vec<String>, u64),
     let report = report(session, key)?;
     let mut found = outdated(&report, md5);
     let listeners = report.clients as u64 + report.long_polls;
+    if report.outdated_polls.is_none() && !pollers.is_counted_here {
+        found.push("a node did not report its long-polling clients".to_owned());
+    }
     if pollers.count == 0 || pollers.replaced_md5 == *md5 {
         return Ok((found, listeners));
     }

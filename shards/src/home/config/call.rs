@@ -83,6 +83,13 @@ impl HomeState {
         ClientLabels { client_ip: self.client_ip(waiter), tag, profile }
     }
 
+    /// The labels with which a connection's listen requests are evaluated.
+    pub(crate) fn listener_labels<'a>(&'a self, connection: &'a Connection) -> ClientLabels<'a> {
+        let tag = connection.links.as_ref().and_then(|links| links.listen_tag.as_deref());
+        let profile = self.profile_of(connection);
+        ClientLabels { client_ip: connection.client_ip_text(), tag, profile }
+    }
+
     pub(crate) fn client_ip(&self, waiter: Waiter) -> String {
         self.table.get(waiter.conn).map(Connection::client_ip_text).unwrap_or_default()
     }

@@ -61,7 +61,7 @@ impl HomeState {
             }
             Call::Poll(poll) => self.poll(ticket, *poll, turn),
             Call::Leave => {
-                self.polls.leave(ticket);
+                self.polls.leave(ticket, &self.config_tables);
                 Ok(())
             }
             Call::Listeners { core, of } => {

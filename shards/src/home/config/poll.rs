@@ -8,17 +8,21 @@
 //! and no timer of its own.
 
 pub mod answer;
+mod receipts;
 
 use crate::config::entry::Entry;
 use crate::config::gray::Labels;
 use crate::config::md5::{Md5, md5_of};
+use crate::config::table::Tables;
 use crate::containers::index::Index;
 use crate::containers::slab::{END, Slab};
 use crate::key::ConfigKey;
 use crate::limits::{POLL_KEYS_PER_CORE_MAX, POLLS_PER_CORE_MAX};
 use crate::message::config::{Changed, Poll, PollItem};
+use crate::message::inspection::PollReceipt;
 use crate::wheel::{NO_TICK, Tick};
 use ahash::RandomState;
+use receipts::{PollEvent, Receipts};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -38,6 +42,12 @@ struct HeldPoll {
     is_urgent: bool,
 }
 
+impl HeldPoll {
+    fn labels(&self) -> Labels<'_> {
+        Labels::new(&self.client_ip, self.tag.as_deref())
+    }
+}
+
 /// Links a held poll to one of its configs.
 #[derive(Debug)]
 struct PollLink {
@@ -51,6 +61,8 @@ struct PollLink {
     with_tenant: bool,
     /// The copy may be newer than the tables, so no change is reported.
     is_unverified: bool,
+    /// The copy was the one in the tables when the poll arrived.
+    was_current: bool,
 }
 
 const _: () = assert!(Slab::<HeldPoll>::ENTRY_BYTES <= 64, "15,000 of them a core");
@@ -81,6 +93,7 @@ pub struct Polls {
     by_ticket: Index,
     /// Configs whose polls are being answered, in turn. May contain numbers of removed configs.
     fanning: VecDeque<u32>,
+    pub(crate) receipts: Receipts,
 }
 
 impl Polls {
@@ -90,7 +103,8 @@ impl Polls {
             waits: Slab::default(),
             configs: Slab::default(),
             by_key: Index::new(hasher.clone()),
-            by_ticket: Index::new(hasher),
+            by_ticket: Index::new(hasher.clone()),
+            receipts: Receipts::new(hasher),
             fanning: VecDeque::new(),
         }
     }
@@ -133,8 +147,17 @@ impl Polls {
             let place = waits.len() as u32;
             let next = self.held[poll].first;
             let md5 = Md5::parse(&md5);
-            let is_unverified = false;
-            let link = PollLink { md5, poll, config, place, next, with_tenant, is_unverified };
+            let (is_unverified, was_current) = (false, true);
+            let link = PollLink {
+                md5,
+                poll,
+                config,
+                place,
+                next,
+                with_tenant,
+                is_unverified,
+                was_current,
+            };
             let wait = self.waits.insert(link);
             waits.push(wait);
             self.held[poll].first = wait;
@@ -158,13 +181,18 @@ impl Polls {
     }
 
     /// Removes a poll. Returns the ticket of the HTTP call to answer.
-    fn end(&mut self, poll: u32) -> Option<u32> {
+    fn end(&mut self, poll: u32, is_answered: bool, tables: &Tables) -> Option<u32> {
         let held = self.held.remove(poll)?;
         self.by_ticket.remove(&held.ticket, poll);
         let mut next = held.first;
         while let Some(wait) = self.waits.remove(next) {
             next = wait.next;
             let awaited = &mut self.configs[wait.config];
+            let event = match is_answered {
+                true => PollEvent::Answered { was_current: wait.was_current },
+                false => PollEvent::Disconnected,
+            };
+            self.receipts.record(tables, (&awaited.key, wait.md5), held.labels(), event);
             awaited.waits.swap_remove(wait.place as usize);
             if let Some(moved) = awaited.waits.get(wait.place as usize) {
                 self.waits[*moved].place = wait.place;
@@ -178,10 +206,10 @@ impl Polls {
     }
 
     /// The HTTP client disconnected: removes its poll without an answer.
-    pub(crate) fn leave(&mut self, ticket: u32) {
+    pub(crate) fn leave(&mut self, ticket: u32, tables: &Tables) {
         let has_it = |at| self.held[at].ticket == ticket;
         if let Some(poll) = self.by_ticket.find(&ticket, has_it) {
-            self.end(poll);
+            self.end(poll, false, tables);
         }
     }
 
@@ -201,6 +229,19 @@ impl Polls {
     /// Number of polls that wait for a config.
     pub(crate) fn count_of(&self, key: &ConfigKey) -> usize {
         self.config(key).map_or(0, |config| self.configs[config].waits.len())
+    }
+
+    /// The counts of the polls since each recent change of a config.
+    pub(crate) fn receipts_of(
+        &self,
+        key: &ConfigKey,
+        tables: &Tables,
+        lived_ms: u64,
+    ) -> Vec<PollReceipt> {
+        let waits = self.config(key).into_iter().flat_map(|config| &self.configs[config].waits);
+        let links = waits.map(|wait| &self.waits[*wait]);
+        let held = links.map(|link| (self.held[link.poll].labels(), link.md5));
+        self.receipts.read(tables, key, lived_ms, held)
     }
 
     /// Client addresses of the polls that wait for a config, with the clients' MD5.
@@ -244,8 +285,7 @@ impl Polls {
     /// The change to answer with, if the client would receive another variant than it has.
     fn change_for(&self, wait: u32, entry: Option<&Arc<Entry>>) -> Option<Changed> {
         let wait = &self.waits[wait];
-        let held = &self.held[wait.poll];
-        let labels = Labels::new(&held.client_ip, held.tag.as_deref());
+        let labels = self.held[wait.poll].labels();
         let seen = entry.and_then(|entry| entry.seen_by(labels)).map(|seen| seen.md5);
         let key = self.configs[wait.config].key.clone();
         (seen != wait.md5 && !wait.is_unverified)

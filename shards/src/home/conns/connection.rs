@@ -93,6 +93,8 @@ pub struct Links {
     pub fuzzy: Option<Box<Fuzzy<ServiceKey>>>,
     /// Configs it listens to.
     pub listeners: List,
+    /// The `Vipserver-Tag` of its latest listen request.
+    pub listen_tag: Option<Box<str>>,
     /// Its fuzzy watches of configs, with their waiting messages.
     pub config_fuzzy: Option<Box<Fuzzy<ConfigKey>>>,
     /// Set if it may use locks. Lower fencing tokens were granted before its setup.

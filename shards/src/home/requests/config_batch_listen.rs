@@ -60,6 +60,9 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
                 differences.push((context, (!is_verified).then_some(key)));
             }
         }
+        if let Some(links) = home.links(waiter) {
+            links.listen_tag = tag.map(Into::into);
+        }
         let has_unverified = differences.iter().any(|(_, unverified)| unverified.is_some());
         if has_unverified && home.defer_response(waiter, tag, &differences) {
             return Ok(None);

@@ -32,7 +32,8 @@ pub async fn delivery(api: &Api, input: &Input<'_>) -> Answered {
     let parts = Parts::of(input)?.given();
     let name = validate::config::named(parts, &api.facts.config).map_err(Refused::from)?;
     let parts = [name.namespace, name.group, name.data_id];
-    Ok(everywhere(api, Followed::Config, parts).await?)
+    let with_polls = input.flag("outdatedPolls")?.unwrap_or(false);
+    Ok(everywhere(api, Followed::Config, parts, with_polls).await?)
 }
 
 /// The configs that an address listens to: in one namespace, or with `all` in every one.

@@ -1,7 +1,7 @@
 //! Who has the newest state of a config or service, on all nodes.
 
 use super::nodes::{Name, Question, ask_all};
-use super::{Api, Refused, response, rows, strange};
+use super::{Api, Refused, polls, response, rows, strange};
 use crate::http_api::{Outcome, delivery};
 use nacre_shards::key::{ConfigKey, ConfigName, ServiceKey};
 use serde::{Deserialize, Serialize};
@@ -17,10 +17,11 @@ pub enum Followed {
     Service,
 }
 
-/// The clients of all nodes; `name` is namespace, group and name.
-pub async fn everywhere(api: &Api, of: Followed, name: [&str; 3]) -> Outcome {
-    let [namespace, group, name] = name.map(str::to_owned);
-    let said = ask_all(api, &Question::Delivery { of, name: (namespace, group, name) }).await?;
+/// The clients of all nodes; `name` is namespace, group and name. `with_polls` adds the outdated
+/// long-polling clients of a config.
+pub async fn everywhere(api: &Api, of: Followed, name: [&str; 3], with_polls: bool) -> Outcome {
+    let name: Name = name.map(str::to_owned).into();
+    let said = ask_all(api, &Question::Delivery { of, name: name.clone() }).await?;
     let numbers = |key: &str| -> Vec<u64> {
         said.answers.iter().filter_map(|(_, all)| all[key].as_u64()).collect()
     };
@@ -40,6 +41,9 @@ pub async fn everywhere(api: &Api, of: Followed, name: [&str; 3]) -> Outcome {
     if of == Followed::Config {
         let node = |(address, own): &(String, Value)| json!({ "node": address, "md5": own["md5"] });
         all["versions"] = said.answers.iter().map(node).collect();
+    }
+    if with_polls {
+        all["outdatedPolls"] = polls::outdated(api, name, said.silent.len()).await?;
     }
     Ok(response::result(all.to_string().as_bytes()))
 }

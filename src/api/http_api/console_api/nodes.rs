@@ -38,6 +38,8 @@ pub enum Question {
     Client { id: String },
     /// Who has the newest state of a config or service.
     Delivery { of: Followed, name: Name },
+    /// The counts of the long polls since each recent change of a config.
+    PollReceipts(Name),
     /// Services that need somebody.
     Troubles,
     /// Subscribers of services, from a position on.

@@ -5,6 +5,7 @@ use crate::config::md5::Md5;
 use crate::config::table::Tables;
 use crate::home::HomeState;
 use crate::home::config::poll::Polls;
+use crate::home::config::poll::receipts::PollEvent;
 use crate::home::config::verify::Unverified;
 use crate::home::turn::{Phase, Turn};
 use crate::limits::{POLLS_PER_TURN_MAX, VERIFY_WAIT_MS, VISITS_PER_TURN_MAX};
@@ -52,6 +53,7 @@ impl HomeState {
         };
         let hold_ms = hold_ms.or_else(|| awaits_round().then_some(VERIFY_WAIT_MS));
         let Some(hold_ms) = hold_ms.filter(|_| self.phase == Phase::Serving) else {
+            self.count_poll(&poll, PollEvent::AnsweredImmediately, turn.lived_ms);
             self.counters.configs.withheld += u64::from(has_unverified);
             turn.answer(ticket, Answer::Changed(changed));
             return Ok(());
@@ -61,6 +63,7 @@ impl HomeState {
             return Err(Refused::busy("Too many concurrent long polls, please try again later."));
         }
         self.config_tables.budget().admit_watches(count, count)?;
+        self.count_poll(&poll, PollEvent::Held, turn.lived_ms);
         let deadline = turn.lived_ms + u64::from(hold_ms);
         let poll = self.polls.keep(ticket, poll, deadline);
         self.polls.arm(poll, deadline, &mut self.wheel);
@@ -69,6 +72,15 @@ impl HomeState {
             self.verify_later(Unverified::Poll(poll), unverified);
         }
         Ok(())
+    }
+
+    fn count_poll(&mut self, poll: &Poll, event: PollEvent, lived_ms: u64) {
+        let labels = Labels::new(&poll.client_ip, poll.tag.as_deref());
+        self.polls.receipts.expire(lived_ms);
+        for want in &poll.wants {
+            let copy = (&want.key, Md5::parse(&want.md5));
+            self.polls.receipts.record(&self.config_tables, copy, labels, event);
+        }
     }
 }
 
@@ -94,7 +106,7 @@ impl Polls {
             return self.arm(poll, deadline, wheel);
         }
         let changed = if held.is_urgent { self.changes(poll, tables) } else { Vec::new() };
-        self.answer(poll, changed, turn);
+        self.answer(poll, changed, tables, turn);
     }
 
     /// The links of a poll, in the order of its request.
@@ -121,8 +133,10 @@ impl Polls {
     fn mark_unverified(&mut self, poll: u32, is_urgent: bool, tables: &Tables) {
         self.held[poll].is_urgent = is_urgent;
         for link in self.links(poll) {
-            self.waits[link].is_unverified =
-                self.waits[link].md5.is_some() && self.current_change(link, tables).is_some();
+            let is_current = self.current_change(link, tables).is_none();
+            let link = &mut self.waits[link];
+            (link.was_current, link.is_unverified) =
+                (is_current, link.md5.is_some() && !is_current);
         }
     }
 
@@ -134,7 +148,7 @@ impl Polls {
         }
         let changed = self.changes(poll, tables);
         if is_urgent || !changed.is_empty() {
-            self.answer(poll, changed, turn);
+            self.answer(poll, changed, tables, turn);
         }
     }
 
@@ -157,7 +171,7 @@ impl Polls {
                 if let Some(changed) = self.change_for(wait, entry.as_ref()) {
                     left -= 1;
                     let poll = self.waits[wait].poll;
-                    self.answer(poll, vec![changed], turn);
+                    self.answer(poll, vec![changed], tables, turn);
                 }
             }
             if !over {
@@ -167,15 +181,15 @@ impl Polls {
     }
 
     /// The node stops: answers all polls without changes, so that clients poll another server.
-    pub(crate) fn answer_all(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn answer_all(&mut self, tables: &Tables, turn: &mut Turn<'_>) {
         let all: Vec<u32> = self.held.iter().map(|(poll, _)| poll).collect();
         for poll in all {
-            self.answer(poll, Vec::new(), turn);
+            self.answer(poll, Vec::new(), tables, turn);
         }
     }
 
-    fn answer(&mut self, poll: u32, changed: Vec<Changed>, turn: &mut Turn<'_>) {
-        if let Some(ticket) = self.end(poll) {
+    fn answer(&mut self, poll: u32, changed: Vec<Changed>, tables: &Tables, turn: &mut Turn<'_>) {
+        if let Some(ticket) = self.end(poll, true, tables) {
             turn.answer(ticket, Answer::Changed(changed));
         }
     }

@@ -257,3 +257,42 @@ fn polls_are_listeners_to_who_asks() {
     let theirs = [pair("a+g+public", MD5_OF_ONE)];
     assert_eq!(found(&centre, ListenerFilter::Client("192.0.2.3".into())), theirs);
 }
+
+/// The clients that were notified of each recent change, and those that returned.
+fn receipts(centre: &ConfigFixture, later_ms: u64) -> Vec<(u32, u32)> {
+    let home = &centre.bench.home;
+    let all =
+        home.polls.receipts_of(&key("a"), &home.config_tables, centre.bench.now_ms + later_ms);
+    all.iter().map(|receipt| (receipt.notified, receipt.returned)).collect()
+}
+
+#[test]
+fn a_client_that_polls_repeatedly_does_not_stand_in_for_a_stalled_one() {
+    let mut centre = centre();
+    for ticket in [1, 2] {
+        poll(&mut centre, ticket, poll_of(vec![want("a", "")]));
+    }
+    centre.publish("a", "one");
+    assert_eq!(receipts(&centre, 0), [(2, 0)]);
+    for ticket in [3, 4] {
+        poll(&mut centre, ticket, poll_of(vec![want("a", MD5_OF_ONE)]));
+        send(&mut centre, ticket, ConfigCall::Leave);
+    }
+    assert_eq!(receipts(&centre, 0), [(2, 1)]);
+    assert_eq!(receipts(&centre, crate::limits::POLL_RECEIPT_MS), []);
+}
+
+#[test]
+fn receipts_beyond_the_limit_are_evicted_and_counted() {
+    let mut centre = centre();
+    centre.publish("a", "one");
+    for number in 0..=crate::limits::POLL_RECEIPTS_MAX {
+        let client_ip = number.to_string().into();
+        poll(&mut centre, 1, Poll { client_ip, ..poll_of(vec![want("a", "")]) });
+    }
+    assert_eq!(receipts(&centre, 0), []);
+    assert_eq!(
+        centre.bench.home.polls.receipts.evicted,
+        crate::limits::POLL_RECEIPTS_MAX as u64 + 1
+    );
+}

@@ -1,0 +1,191 @@
+//! Which long-polling clients were notified of a recent change, and which have polled again.
+//!
+//! Only a client's next poll shows that it has the new content. That poll may reach another core or
+//! node, and nothing identifies the client but its address and tag. So each core only counts, and
+//! the reader of the counts adds up those of all cores and nodes.
+
+use crate::config::entry::Variant;
+use crate::config::gray::Labels;
+use crate::config::md5::Md5;
+use crate::config::table::Tables;
+use crate::home::turn::Turn;
+use crate::key::ConfigKey;
+use crate::limits::{POLL_RECEIPT_CHANGES_MAX, POLL_RECEIPT_MS, POLL_RECEIPTS_MAX};
+use crate::message::inspection::PollReceipt;
+use ahash::RandomState;
+use std::collections::{BTreeMap, HashMap, VecDeque};
+
+/// What happened to a poll.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum PollEvent {
+    AnsweredImmediately,
+    Held,
+    /// `was_current`: the client's copy was current when the poll arrived.
+    Answered {
+        was_current: bool,
+    },
+    Disconnected,
+}
+
+/// The polls of one address and tag since one change.
+#[derive(Debug, Clone, Default)]
+struct Tally {
+    version: u64,
+    notified: u32,
+    has_outdated_poll: bool,
+    /// Polls with the current content that are held, and the highest such number. A client's
+    /// consecutive polls count once.
+    held: u32,
+    returned: u32,
+}
+
+/// By address and tag.
+type Tallies = BTreeMap<(Box<str>, Box<str>), Tally>;
+
+#[derive(Debug)]
+struct RecentChange {
+    key: ConfigKey,
+    unix_ms: u64,
+    lived_ms: u64,
+    tallies: Tallies,
+}
+
+/// The recent changes of one core, oldest first.
+#[derive(Debug)]
+pub struct Receipts {
+    changes: VecDeque<RecentChange>,
+    /// The sequence number of `changes[0]`.
+    first: usize,
+    /// The sequence number of each config's latest change.
+    latest: HashMap<ConfigKey, usize, RandomState>,
+    tallies: usize,
+    /// Tallies that a limit removed before they expired.
+    pub evicted: u64,
+}
+
+/// The variant that a client is served.
+struct Served {
+    md5: Option<Md5>,
+    /// The same on all nodes.
+    version: u64,
+}
+
+impl Served {
+    fn new(tables: &Tables, key: &ConfigKey, client: Labels<'_>) -> Self {
+        let entry = tables.get(key.name());
+        let variant: Option<&Variant> = entry.as_ref().and_then(|entry| entry.seen_by(client));
+        Self { md5: variant.map(|it| it.md5), version: variant.map_or(0, |it| it.modified_ms) }
+    }
+
+    fn tally<'a>(&self, tallies: &'a mut Tallies, client: Labels<'_>) -> &'a mut Tally {
+        let id = (client.client_ip.into(), client.tag.unwrap_or_default().into());
+        tallies.entry(id).or_insert(Tally { version: self.version, ..Tally::default() })
+    }
+}
+
+impl Receipts {
+    pub(super) fn new(hasher: RandomState) -> Self {
+        let latest = HashMap::with_hasher(hasher);
+        Self { changes: VecDeque::new(), first: 0, latest, tallies: 0, evicted: 0 }
+    }
+
+    /// Starts counting the polls of a config that has changed.
+    pub(crate) fn begin(&mut self, key: &ConfigKey, turn: &Turn<'_>) {
+        self.expire(turn.lived_ms);
+        self.latest.insert(key.clone(), self.first + self.changes.len());
+        self.changes.push_back(RecentChange {
+            key: key.clone(),
+            unix_ms: turn.now.unix_ms,
+            lived_ms: turn.lived_ms,
+            tallies: Tallies::new(),
+        });
+        self.enforce_limits();
+    }
+
+    pub(super) fn expire(&mut self, lived_ms: u64) {
+        while self.changes.front().is_some_and(|it| it.lived_ms + POLL_RECEIPT_MS <= lived_ms) {
+            self.remove_oldest();
+        }
+    }
+
+    /// The oldest go first: without a later return, a notification would look unconfirmed.
+    fn enforce_limits(&mut self) {
+        while self.changes.len() > POLL_RECEIPT_CHANGES_MAX || self.tallies > POLL_RECEIPTS_MAX {
+            self.evicted += self.remove_oldest() as u64;
+        }
+    }
+
+    /// Returns the number of its tallies.
+    fn remove_oldest(&mut self) -> usize {
+        let Some(oldest) = self.changes.pop_front() else { return 0 };
+        if self.latest.get(&oldest.key) == Some(&self.first) {
+            self.latest.remove(&oldest.key);
+        }
+        self.first += 1;
+        self.tallies -= oldest.tallies.len();
+        oldest.tallies.len()
+    }
+
+    /// Counts an event of a client that has the content `md5`, if the config changed recently.
+    pub(super) fn record(
+        &mut self,
+        tables: &Tables,
+        (key, md5): (&ConfigKey, Option<Md5>),
+        client: Labels<'_>,
+        event: PollEvent,
+    ) {
+        let Some(number) = self.latest.get(key) else { return };
+        let tallies = &mut self.changes[number - self.first].tallies;
+        let (served, before) = (Served::new(tables, key, client), tallies.len());
+        let tally = served.tally(tallies, client);
+        match (served.md5 == md5, event) {
+            (true, PollEvent::Held | PollEvent::AnsweredImmediately) => {
+                tally.returned = tally.returned.max(tally.held + 1);
+                tally.held += u32::from(event == PollEvent::Held);
+            }
+            (true, PollEvent::Answered { .. } | PollEvent::Disconnected) => {
+                tally.returned = tally.returned.max(1);
+                tally.held = tally.held.saturating_sub(1);
+            }
+            (false, PollEvent::Answered { was_current: true }) => tally.notified += 1,
+            (false, PollEvent::Disconnected) => {}
+            (false, _) => tally.has_outdated_poll = true,
+        }
+        self.tallies += tallies.len() - before;
+        self.enforce_limits();
+    }
+
+    /// The counts of a config. `held` are its held polls, which may have arrived before this core
+    /// learned of the change, or may not have been answered yet.
+    pub(super) fn read<'a>(
+        &self,
+        tables: &Tables,
+        key: &ConfigKey,
+        lived_ms: u64,
+        held: impl Iterator<Item = (Labels<'a>, Option<Md5>)>,
+    ) -> Vec<PollReceipt> {
+        let is_valid =
+            |it: &&RecentChange| it.key == *key && lived_ms < it.lived_ms + POLL_RECEIPT_MS;
+        let changes = self.changes.iter().filter(is_valid);
+        let mut changes: Vec<_> = changes.map(|it| (it.unix_ms, it.tallies.clone())).collect();
+        let Some((_, latest)) = changes.last_mut() else { return Vec::new() };
+        latest.values_mut().for_each(|tally| tally.held = 0);
+        for (client, md5) in held {
+            let served = Served::new(tables, key, client);
+            let tally = served.tally(latest, client);
+            if served.md5 == md5 {
+                tally.held += 1;
+                tally.returned = tally.returned.max(tally.held);
+            } else {
+                tally.notified += 1;
+            }
+        }
+        let receipts = changes.into_iter().flat_map(|(changed_ms, tallies)| {
+            tallies.into_iter().map(move |((ip, tag), tally)| {
+                let Tally { version, notified, has_outdated_poll, returned, .. } = tally;
+                PollReceipt { ip, tag, version, changed_ms, notified, returned, has_outdated_poll }
+            })
+        });
+        receipts.collect()
+    }
+}

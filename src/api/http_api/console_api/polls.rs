@@ -1,0 +1,124 @@
+//! The long-polling clients that were notified of a change and have not polled with the new content.
+
+use super::nodes::{Name, Question, ask_all};
+use super::{Api, Refused, strange};
+use nacre_shards::key::{ConfigKey, ConfigName};
+use nacre_shards::message::inspection::{Inspection, InspectionReply, PollReceipt};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+/// Addresses listed; all clients are counted.
+const ADDRESSES_MAX: usize = 100;
+
+/// Receipts in one node's response, some 130 bytes each. Those of the oldest changes are omitted,
+/// as if they had expired.
+const RECEIPTS_MAX: usize = 65_536;
+
+/// A [`PollReceipt`] between nodes.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Receipt {
+    ip: String,
+    tag: String,
+    version: u64,
+    changed_ms: u64,
+    notified: u32,
+    returned: u32,
+    has_outdated_poll: bool,
+}
+
+/// The receipts of this node.
+pub async fn own(api: &Api, (namespace, group, data_id): &Name) -> Result<Value, Refused> {
+    let config = ConfigKey::new(ConfigName { data_id, group, namespace })?;
+    let mut all = Vec::new();
+    for core in api.core_query.cores() {
+        let query = Inspection::PollReceipts { config: config.clone() };
+        let InspectionReply::PollReceipts(receipts) = api.look(core, query).await? else {
+            return Err(strange());
+        };
+        all.extend(receipts);
+    }
+    all.sort_by_key(|receipt| Reverse(receipt.changed_ms));
+    let receipts = all.into_iter().take(RECEIPTS_MAX).map(|receipt| {
+        let PollReceipt { ip, tag, version, changed_ms, notified, returned, has_outdated_poll } =
+            receipt;
+        let (ip, tag) = (ip.into(), tag.into());
+        Receipt { ip, tag, version, changed_ms, notified, returned, has_outdated_poll }
+    });
+    serde_json::to_value(receipts.collect::<Vec<_>>()).map_err(|_| strange())
+}
+
+/// The outdated clients of all nodes. Null if more nodes than the `unreachable` ones do not
+/// respond, as those of earlier releases do not.
+pub async fn outdated(api: &Api, name: Name, unreachable: usize) -> Result<Value, Refused> {
+    let responses = ask_all(api, &Question::PollReceipts(name)).await?;
+    if responses.silent.len() > unreachable {
+        return Ok(Value::Null);
+    }
+    let mut receipts = Vec::new();
+    for (_, response) in responses.answers {
+        receipts.extend(Vec::<Receipt>::deserialize(response).map_err(|_| strange())?);
+    }
+    let outdated = count_outdated(&receipts);
+    let addresses: Vec<_> = outdated.keys().take(ADDRESSES_MAX).collect();
+    Ok(json!({ "count": outdated.values().sum::<u32>(), "addresses": addresses }))
+}
+
+/// The number of outdated clients by address. A client that returns with one version settles a
+/// notification of that or an earlier version, never of a later one.
+fn count_outdated(receipts: &[Receipt]) -> BTreeMap<&str, u32> {
+    let mut clients = BTreeMap::<_, BTreeMap<u64, Receipt>>::new();
+    for receipt in receipts {
+        let versions = clients.entry((&*receipt.ip, &*receipt.tag)).or_default();
+        let empty = Receipt { changed_ms: u64::MAX, ..Receipt::default() };
+        let sum = versions.entry(receipt.version).or_insert(empty);
+        sum.changed_ms = sum.changed_ms.min(receipt.changed_ms);
+        sum.notified += receipt.notified;
+        sum.returned += receipt.returned;
+        sum.has_outdated_poll |= receipt.has_outdated_poll;
+    }
+    let mut outdated = BTreeMap::new();
+    for ((ip, _), versions) in clients {
+        let mut versions: Vec<_> = versions.into_values().collect();
+        versions.sort_by_key(|sum| sum.changed_ms);
+        let count = versions.iter().fold(0, |before, sum| {
+            let expected = (before + sum.notified).max(u32::from(sum.has_outdated_poll));
+            expected.saturating_sub(sum.returned)
+        });
+        if count > 0 {
+            *outdated.entry(ip).or_default() += count;
+        }
+    }
+    outdated
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_return_settles_only_its_own_or_an_earlier_version() {
+        // Version, notified, returned, and whether a poll was outdated; each on some core.
+        for (counts, expected) in [
+            (&[(1, 1, 0, false), (1, 0, 1, false)][..], None),
+            (&[(1, 2, 0, false), (1, 0, 1, false)], Some(1)),
+            (&[(1, 0, 1, false), (2, 1, 0, false)], Some(1)),
+            (&[(1, 1, 0, false), (2, 0, 1, false)], None),
+            (&[(1, 2, 1, false), (2, 1, 1, false)], Some(1)),
+            (&[(1, 0, 0, true)], Some(1)),
+            (&[(1, 1, 1, false), (1, 0, 0, true)], None),
+        ] {
+            let receipt = |&(version, notified, returned, has_outdated_poll)| Receipt {
+                version,
+                changed_ms: version,
+                notified,
+                returned,
+                has_outdated_poll,
+                ..Receipt::default()
+            };
+            let receipts: Vec<_> = counts.iter().map(receipt).collect();
+            assert_eq!(count_outdated(&receipts).get("").copied(), expected, "{counts:?}");
+        }
+    }
+}
