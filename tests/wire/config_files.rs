@@ -270,6 +270,16 @@ fn configs_are_cloned() {
     let body = json!([{"cfgId": id("b"), "dataId": "a", "group": null}]);
     assert_eq!(report(&post(console, &body)), (0, json!({"succCount": 1, "skipCount": 0})));
     assert_eq!(content(&server, "clone-to", "a").as_deref(), Some("two"));
+    let md5 = |data_id| detail(&server, "clone-from", data_id)["md5"].take();
+    let reviewed = |target: &str, source_md5: Value, cas_md5: Value| {
+        let item =
+            json!({"cfgId": id("a"), "dataId": target, "sourceMd5": source_md5, "casMd5": cas_md5});
+        post(console, &json!([item]))
+    };
+    assert_eq!(reviewed("a", md5("b"), md5("b")).status, 409, "the source has changed");
+    for (target, cas, count) in [("a", "a", 0), ("deleted", "b", 0), ("a", "b", 1)] {
+        assert_eq!(report(&reviewed(target, md5("a"), md5(cas))).1["succCount"], count, "{target}");
+    }
     assert_eq!(report(&post(&admin, &json!([]))).0, 100_006);
     assert_eq!(report(&post(&admin, &json!([{"configId": 999_999_999}]))).0, 100_005);
     let nowhere = format!("{ADMIN}/clone?namespaceId=nowhere");

@@ -3,7 +3,9 @@
 
 use crate::wire::auth::Town;
 use crate::wire::support::*;
+use nacre_testkit::agent::send_signal;
 use nacre_testkit::server::Server;
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
 const ROWS: &str = "/nacos/v3/console/nacre";
@@ -71,6 +73,53 @@ fn a_review_says_what_publishing_would_do() {
     let found = review(&server, "reviewed", &[("content", "a: 1\n"), ("baseMd5", &*first)]);
     assert_eq!((&found["now"], &found["merge"]), (&Value::Null, &Value::Null));
     assert_eq!(found["deleted"]["srcIp"], "127.0.0.1");
+}
+
+#[test]
+fn a_gray_release_is_merged_with_what_was_published_after_it_began() {
+    let server = shared_server();
+    let name = [("namespaceId", "public"), ("groupName", "G"), ("dataId", "promoted")];
+    let release = |content| {
+        let values = [&name[..], &[("content", content), ("tag", "t")]].concat();
+        told(&server, "POST", "/nacos/v3/console/cs/config", &values, "");
+    };
+    let merged = |content| {
+        review(&server, "promoted", &[("content", content), ("grayName", "tag_t")])["merge"].take()
+    };
+    publish(&server, "public", "promoted", "a: 0\nb: 0\nc: 0\n", "");
+    publish(&server, "public", "promoted", "a: 1\nb: 1\nc: 1\n", "");
+    release("a: 1\nb: 1\nc: 2\n");
+    assert_eq!(merged("a: 1\nb: 1\nc: 2\n"), json!([{"text": "a: 1\nb: 1\nc: 2\n"}]));
+    publish(&server, "public", "promoted", "a: 5\nb: 1\nc: 1\n", "");
+    publish(&server, "public", "promoted", "a: 5\nb: 5\nc: 1\n", "");
+    // An edit of the release does not move its base.
+    release("a: 1\nb: 1\nc: 3\n");
+    assert_eq!(merged("a: 1\nb: 1\nc: 3\n"), json!([{"text": "a: 5\nb: 5\nc: 3\n"}]));
+    assert_eq!(merged("a: 1\nb: 1\nc: 2\n"), Value::Null, "no longer the release's content");
+}
+
+#[test]
+fn a_merge_is_the_same_on_a_server_that_is_paused() {
+    let server = Server::start();
+    let text = |edited: &[usize]| -> String {
+        (0..2_000).map(|at| format!("key{at}: {}\n", edited.contains(&at))).collect()
+    };
+    let base = publish(&server, "public", "long", &text(&[]), "");
+    publish(&server, "public", "long", &text(&[10, 1_500]), "");
+    let sent = [("content", &*text(&[500, 1_990])), ("baseMd5", &*base), ("type", "yaml")];
+    let expected = review(&server, "long", &sent);
+    assert_eq!(expected["merge"], json!([{"text": text(&[10, 500, 1_500, 1_990])}]));
+    std::thread::scope(|scope| {
+        let reviews = scope.spawn(|| [(); 3].map(|()| review(&server, "long", &sent)));
+        // As a container's CPU limit does.
+        for _ in (0..30).take_while(|_| !reviews.is_finished()) {
+            send_signal(server.pid(), Signal::STOP);
+            std::thread::sleep(std::time::Duration::from_millis(30));
+            send_signal(server.pid(), Signal::CONT);
+            std::thread::sleep(std::time::Duration::from_millis(5));
+        }
+        assert!(reviews.join().expect("the reviews").iter().all(|found| *found == expected));
+    });
 }
 
 /// Creates the namespaces `here` and `there` with some configs, and a user who reads only `here`.

@@ -383,7 +383,7 @@ mod tests {
                 Instance { ip, port: 80, metadata, ephemeral: false, ..Instance::default() };
             let now = Now { tick_ms: 0, unix_ms: 0 };
             let host = Host::new(&instance, &entry.key, &mut Ids::new(Core(0)), now);
-            assert_eq!(entry.checked(&PersistentInstance { revision: 1, host }).checker, expected);
+            assert_eq!(entry.checked(&PersistentInstance::new(1, host)).checker, expected);
         }
     }
 

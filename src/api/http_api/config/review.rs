@@ -4,6 +4,7 @@
 //! Runs on the core's helper thread, like searches, and counts as one of them.
 
 mod changes;
+mod edits;
 mod merged;
 
 use super::history::ask;
@@ -19,15 +20,9 @@ use nacre_shards::durable::question::{HistoryRow, StateQuery, StateReply};
 use nacre_shards::key::ConfigKey;
 use nacre_shards::validate;
 use serde_json::{Value, json};
-use std::time::Duration;
 
 /// Bytes of a text that is reviewed.
 const TEXT_BYTES_MAX: usize = 1024 * 1024;
-
-/// Time for one review, and the parts of it that the format check and the merge may use.
-const TIME_MAX: Duration = Duration::from_millis(200);
-const FORMAT_TIME_MAX: Duration = Duration::from_millis(100);
-const MERGE_TIME_MAX: Duration = Duration::from_millis(25);
 
 /// Versions among which the text is searched that somebody began with.
 const VERSIONS_MAX: usize = 500;
@@ -43,7 +38,8 @@ struct Texts {
     base: Option<String>,
 }
 
-/// Answers a review. `before` is compared with `content` in place of the published text.
+/// Answers a review. `before` is compared with `content` in place of the published text. The base
+/// of the merge is the version `baseMd5`, or the one at the start of the gray release `grayName`.
 pub async fn review(api: &Api, input: &Input<'_>) -> Answered {
     let parts = Parts::of(input)?.given();
     let name = validate::config::named(parts, &api.facts.config).map_err(Refused::from)?;
@@ -56,12 +52,16 @@ pub async fn review(api: &Api, input: &Input<'_>) -> Answered {
     let (mut base, mut deleted) = (None, Value::Null);
     let began_with = input.get("baseMd5").filter(|md5| !Md5::of("").is(md5));
     if entry.is_none() || began_with.is_some_and(|md5| !is_published(entry.as_deref(), md5)) {
-        let versions = versions(api, &key).await?;
+        let mut versions = history(api, &key).await?;
+        versions.retain(|row| row.gray.is_none());
         deleted = versions.first().filter(|_| entry.is_none()).map_or(Value::Null, deletion);
         let known = began_with.and_then(|md5| versions.iter().find(|row| row.md5.is(md5)));
         if let (Some(known), true) = (known, entry.is_some()) {
             base = content_of(api, &key, known.number).await?;
         }
+    }
+    if let (Some(name), Some(entry)) = (input.get("grayName"), &entry) {
+        base = base_of_release(api, entry, name, mine).await?;
     }
     let texts = Texts {
         of_type: input.text("type"),
@@ -73,7 +73,7 @@ pub async fn review(api: &Api, input: &Input<'_>) -> Answered {
         base,
     };
     let _searching = api.searches.enter()?;
-    let mut found = jobs::run("review", move || compared(&texts)).await?;
+    let mut found = jobs::run_until("review", move |deadline| compared(&texts, deadline)).await?;
     found["now"] = entry.as_deref().map_or(Value::Null, now);
     found["deleted"] = deleted;
     Ok(response::result(found.to_string().as_bytes()))
@@ -88,22 +88,24 @@ fn within<'a>(text: &'a str, name: &str) -> Result<&'a str, Refused> {
     Err(Refused::invalid(why))
 }
 
-/// `changes` and `merge` are null if the published text is too long for them.
-fn compared(texts: &Texts) -> Value {
-    let deadline = Deadline::after(TIME_MAX);
+/// `changes` and `merge` are null if the published text is too long for them. The deadline can
+/// fail a review, but never changes its result.
+fn compared(texts: &Texts, deadline: Deadline) -> Option<Value> {
     let Texts { of_type, mine, before, base } = texts;
     let problem = |problem: format::Problem| json!({ "line": problem.line, "column": problem.column, "why": problem.why });
-    let problems = format::problems(of_type, mine, Deadline::after(FORMAT_TIME_MAX));
+    let problems = format::problems(of_type, mine, deadline);
+    if deadline.has_passed() && !problems.is_empty() {
+        return None;
+    }
     let problems: Vec<Value> = problems.into_iter().map(problem).collect();
     let fits = before.len() <= TEXT_BYTES_MAX;
     let base = base.as_ref().filter(|base| fits && base.len() <= TEXT_BYTES_MAX);
-    let merge =
-        base.map(|base| merged::pieces(base, mine, before, Deadline::after(MERGE_TIME_MAX)));
-    json!({
+    let merge = base.and_then(|base| merged::pieces(base, mine, before));
+    Some(json!({
         "problems": problems,
-        "changes": fits.then(|| changes::between(before, mine, deadline)),
+        "changes": fits.then(|| changes::between(before, mine)),
         "merge": merge,
-    })
+    }))
 }
 
 fn readable(entry: &Entry) -> String {
@@ -129,11 +131,36 @@ fn now(entry: &Entry) -> Value {
     })
 }
 
-/// The history of the formal config, newest first, without contents.
-async fn versions(api: &Api, key: &ConfigKey) -> Result<Vec<HistoryRow>, Refused> {
+/// The formal content when a gray release began. `None` if the history does not reach back that
+/// far, or if the release no longer has this content.
+async fn base_of_release(
+    api: &Api,
+    entry: &Entry,
+    name: &str,
+    content: &str,
+) -> Result<Option<String>, Refused> {
+    let data_id = entry.key.name().data_id;
+    if entry.gray(name).is_none_or(|gray| encryption::readable(data_id, &gray.variant) != content) {
+        return Ok(None);
+    }
+    let rows = history(api, &entry.key).await?;
+    let is_start = |row: &HistoryRow| {
+        row.operation == Operation::Insert && row.gray.as_ref().is_some_and(|it| *it.name == *name)
+    };
+    let Some(start) = rows.iter().position(is_start) else { return Ok(None) };
+    // The first later change of the formal config has stored what it replaced.
+    match rows[..start].iter().rfind(|row| row.gray.is_none()) {
+        None => Ok(Some(readable(entry))),
+        Some(row) if row.operation == Operation::Insert => Ok(Some(String::new())),
+        Some(row) => content_of(api, &entry.key, row.number).await,
+    }
+}
+
+/// The history of a config and its gray releases, newest first, without contents.
+async fn history(api: &Api, key: &ConfigKey) -> Result<Vec<HistoryRow>, Refused> {
     let page = StateQuery::Page { key: key.clone(), number: 1, size: VERSIONS_MAX };
     Ok(match ask(api, page).await? {
-        StateReply::Page { rows, .. } => rows.into_iter().filter(|r| r.gray.is_none()).collect(),
+        StateReply::Page { rows, .. } => rows,
         _ => Vec::new(),
     })
 }

@@ -17,6 +17,7 @@ use nacre_proto::code::Code;
 use nacre_proto::text::{Pairs, Text};
 use nacre_shards::auth::{Action, Denial, Kind, Resource};
 use nacre_shards::config::entry::{Entry, Variant};
+use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::question::{StateQuery, StateReply};
 use nacre_shards::key::ConfigName;
 use nacre_shards::message::answer::Reason;
@@ -216,7 +217,7 @@ pub async fn import(api: &Api, input: &Input<'_>) -> Answered {
         return Ok(failed_with(input, Failure::Empty, &why, report));
     }
     let names = items.iter().map(|item| (item.data_id.clone(), item.group.clone())).collect();
-    let items = items.into_iter().map(|item| (item, None));
+    let items = items.into_iter().map(|item| (item, Options::default()));
     let mut report = put_all(api, input, &target, (names, items), policy).await?;
     add(input, &mut report, unrecognized);
     Ok(told(input, &report))
@@ -253,6 +254,20 @@ struct Cloned {
     data_id: Option<String>,
     #[serde(alias = "targetGroupName")]
     group: Option<String>,
+    /// Not in Nacos: the MD5s that the source and the target must still have.
+    #[serde(rename = "sourceMd5")]
+    source_md5: Option<String>,
+    #[serde(rename = "casMd5")]
+    cas_md5: Option<String>,
+}
+
+/// How one config of an import or clone is published.
+#[derive(Default)]
+struct Options {
+    /// The data key of ciphertext.
+    data_key: Option<String>,
+    /// The MD5 that the target must have; that of empty content if it must not exist.
+    cas_md5: Option<String>,
 }
 
 impl Cloned {
@@ -289,24 +304,43 @@ pub async fn clone(api: &Api, input: &Input<'_>) -> Answered {
     let mut items = Vec::new();
     for wanted in &wanted {
         let of = |entry: &&Arc<Entry>| entry.formal.as_ref().map(|formal| formal.id) == wanted.id();
-        let Some(entry) = found.iter().find(of) else { continue };
+        let Some(entry) = found.iter().find(of) else {
+            check_source(wanted, None)?;
+            continue;
+        };
         may(api, input, Action::Read, entry.key.name())?;
         let Some((name, formal)) = shown::formal(entry) else { continue };
         let data_id = given(&wanted.data_id).unwrap_or(name.data_id);
         let group = given(&wanted.group).unwrap_or(name.group);
-        items.push((data_id, group, (name, formal)));
+        check_source(wanted, Some((name, formal)))?;
+        items.push((data_id, group, (name, formal), &wanted.cas_md5));
     }
     if items.is_empty() {
         return Ok(failed(input, Failure::Empty, "no config matches these ids"));
     }
-    let names = items.iter().map(|(data_id, group, _)| ((*data_id).into(), (*group).into()));
+    let names = items.iter().map(|(data_id, group, ..)| ((*data_id).into(), (*group).into()));
     // The same large config may be named many times, so each is copied only when it is published.
-    let copies = items.iter().map(|&(data_id, group, (name, formal))| {
+    let copies = items.iter().map(|&(data_id, group, (name, formal), cas_md5)| {
         let copy =
             Item { data_id: data_id.to_owned(), group: group.to_owned(), ..item((name, formal)) };
-        (copy, data_key(name, formal))
+        (copy, Options { data_key: data_key(name, formal), cas_md5: cas_md5.clone() })
     });
     Ok(told(input, &put_all(api, input, &target, (names.collect(), copies), policy).await?))
+}
+
+/// Fails the whole clone if a source is no longer the one that was reviewed.
+fn check_source(
+    wanted: &Cloned,
+    source: Option<(ConfigName<'_>, &Variant)>,
+) -> Result<(), Refused> {
+    match &wanted.source_md5 {
+        Some(md5) if source.is_none_or(|(_, formal)| !formal.md5.is(md5)) => {
+            let text =
+                format!("nothing was cloned: the source with the id {} has changed", wanted.id);
+            Err(Refused::new(Reason::Conflict, Code::ResourceConflict, text))
+        }
+        _ => Ok(()),
+    }
 }
 
 fn given(text: &Option<String>) -> Option<&str> {
@@ -340,13 +374,12 @@ fn may(api: &Api, input: &Input<'_>, action: Action, name: ConfigName<'_>) -> Re
 }
 
 /// Publishes the configs one after the other. If the user may not write all of them, none is
-/// published. `names` has the data ID and group of each item. An item that is ciphertext comes
-/// with its data key.
+/// published. `names` has the data ID and group of each item.
 async fn put_all(
     api: &Api,
     input: &Input<'_>,
     target: &str,
-    (names, items): (Vec<(String, String)>, impl Iterator<Item = (Item, Option<String>)>),
+    (names, items): (Vec<(String, String)>, impl Iterator<Item = (Item, Options)>),
     policy: Policy,
 ) -> Result<Value, Fail> {
     for (data_id, group) in &names {
@@ -357,7 +390,7 @@ async fn put_all(
     }
     let (mut done, mut failed, mut skipped) = (0, Vec::new(), Vec::new());
     let mut names = names.iter();
-    for ((item, key), _) in items.zip(names.by_ref()) {
+    for ((item, mut options), _) in items.zip(names.by_ref()) {
         // Skipping awaits nothing, and copying the content may take milliseconds.
         nacre_runtime::executor::yield_now().await;
         let name = ConfigName { data_id: &item.data_id, group: &item.group, namespace: target };
@@ -367,8 +400,15 @@ async fn put_all(
             skipped.push(named);
             continue;
         }
-        if !there || policy != Policy::Abort {
-            match put(api, input, target, item, key).await {
+        if policy != Policy::Overwrite {
+            // Another writer may create the config before this publish is applied.
+            options.cas_md5 = Some(String::from_utf8_lossy(&Md5::of("").hex()).into_owned());
+        }
+        if !there && options.cas_md5.as_ref().is_some_and(|md5| !Md5::of("").is(md5)) {
+            // A compare-and-swap accepts any MD5 for a config that does not exist.
+            named["reason"] = "the target was deleted after its MD5 was read".into();
+        } else if !there || policy != Policy::Abort {
+            match put(api, input, target, item, options).await {
                 Ok(()) => {
                     done += 1;
                     continue;
@@ -418,15 +458,16 @@ async fn put(
     input: &Input<'_>,
     target: &str,
     item: Item,
-    key: Option<String>,
+    options: Options,
 ) -> Result<(), Refused> {
     let (data_id, group) = (&*item.data_id, &*item.group);
-    let key = match key {
+    let key = match options.data_key {
         Some(key) => key,
         None => retained_key(api, ConfigName { data_id, group, namespace: target }, &item.content)?,
     };
     let parts = Parts { data_id, group, tenant: Some(target) };
     let mut request = parts.publish(item.content.clone());
+    request.cas_md5 = options.cas_md5.map(Into::into);
     let source = input.either("srcUser", "src_user").unwrap_or_default();
     let members = [
         ("type", item.config_type),

@@ -1,4 +1,4 @@
-//! The long-polling clients that were notified of a change and have not polled with the new content.
+//! The long-polling clients that were notified of a change and have not confirmed it.
 
 use super::nodes::{Name, Question, ask_all};
 use super::{Api, Refused, strange};

@@ -996,6 +996,70 @@ async function promoteChanged({ open, see, click, publish, url, readAs, submit }
   assert.equal(await readAs("moving.yaml", "127.0.0.2", "canary"), "v: 3");
 }
 
+async function promoteAfterPublish({
+  page,
+  open,
+  see,
+  click,
+  publish,
+  url,
+  content,
+  submit,
+  checkPage,
+}) {
+  const text = (size, mode, flag) => `size: ${size}\nmode: ${mode}\nurl: one\nflag: ${flag}\n`;
+  await publish("later.yaml", text(20, "a", false));
+  await publish("later.yaml", text(20, "a", true), { tag: "flag" });
+  await publish("later.yaml", text(20, "gray", false), { tag: "mode" });
+  await publish("later.yaml", text(200, "fixed", false));
+  await open(url("later.yaml"));
+  await click("Promote tag_flag");
+  await checkPage("Those changes are kept.");
+  await submit("Publish to all clients");
+  assert.equal(await content("later.yaml"), text(200, "fixed", true));
+
+  await click("Promote tag_mode");
+  await see("changed the same lines after this release began");
+  assert.ok(await page.getByRole("button", { name: "Publish to all clients" }).isDisabled());
+  await page.getByRole("radio", { name: /^Gray release tag_mode/ }).check();
+  await checkPage("1 line added, 1 removed");
+  await submit("Publish to all clients");
+  assert.equal(await content("later.yaml"), text(200, "gray", true));
+}
+
+async function cloneOverwrites({
+  page,
+  open,
+  see,
+  click,
+  select,
+  publish,
+  content,
+  submit,
+  checkPage,
+}) {
+  const inProduction = { tenant: PRODUCTION };
+  for (const name of ["over-a.yaml", "over-b.yaml"]) {
+    await publish(name, "pool: 5\n");
+    await publish(name, "pool: 50\n", inProduction);
+  }
+  await open("#/ns/public/configs?name=over-");
+  for (const name of ["over-a.yaml", "over-b.yaml"])
+    await page.getByLabel(`Select ${name}`).check();
+  await click("Clone selected");
+  await select("Target namespace", "production");
+  await select("If a configuration exists", "Overwrite");
+  await click("Clone");
+  await checkPage("This overwrites 2 configurations in production.");
+  await see("pool: 50");
+  await publish("over-b.yaml", "pool: 99\n", inProduction);
+  await submit("Overwrite");
+  await see("1 cloned, 0 skipped, 1 failed");
+  assert.equal(await content("over-a.yaml", PRODUCTION), "pool: 5\n");
+  assert.equal(await content("over-b.yaml", PRODUCTION), "pool: 99\n");
+  await click("Dismiss");
+}
+
 async function inChinese({ page, see, click, publish, edit, editor, dialog, content, submit }) {
   await publish("zh.yaml", "a: 1");
   await edit("zh.yaml");
@@ -1012,13 +1076,20 @@ async function inChinese({ page, see, click, publish, edit, editor, dialog, cont
 module.exports = {
   editing: journey([publishWithKeyboard, editorCommands, lineEndings, drafts, create]),
   "conflicts and interruptions": journey([merge, failedPublish, expiredSession]),
-  "gray releases": journey([grayByAddress, grayByTagAndLabel, orphanedGray, promoteChanged]),
+  "gray releases": journey([
+    grayByAddress,
+    grayByTagAndLabel,
+    orphanedGray,
+    promoteChanged,
+    promoteAfterPublish,
+  ]),
   "comments and encryption": journey([ciphertext, comments]),
   "history on a cluster": journey([rollBack, undo, deleteAndRestore], { cluster: true }),
   "lists and transfers": journey([
     filterAndExport,
     importAndCompare,
     cloneAndDelete,
+    cloneOverwrites,
     paging,
     misleadingUrls,
     readOnly,

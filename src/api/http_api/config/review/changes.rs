@@ -1,6 +1,6 @@
 //! The difference of two texts, as hunks of lines in which the changed words are marked.
 
-use nacre_node::jobs::Deadline;
+use super::edits::{self, Edit};
 use serde_json::{Value, json};
 use similar::{ChangeTag, DiffOp, InlineChange, InlineChangeOptions, TextDiff};
 
@@ -10,32 +10,44 @@ const AROUND: usize = 3;
 /// Lines shown of one difference.
 const LINES_MAX: usize = 5_000;
 
-/// Bytes of a change in which words are marked. Only a part of that work can be interrupted.
-const WORDS_BYTES_MAX: usize = 16 * 1024;
+/// The work of marking words: the sum of the squares of the changes' sizes in bytes. Changes beyond
+/// it are shown without marks.
+const WORDS_WORK_MAX: usize = (16 * 1024) * (16 * 1024);
 
-/// The hunks, and how many lines were added and cut. After the deadline a difference is coarser,
-/// but never wrong.
+/// The hunks, and how many lines were added and cut.
 ///
 /// A line has `parts`: unchanged and changed text in turns, beginning with an unchanged one.
-pub fn between(before: &str, after: &str, deadline: Deadline) -> Value {
-    let diff = TextDiff::configure().deadline(deadline.0).diff_lines(before, after);
-    let (mut added, mut cut) = (0, 0);
-    for op in diff.ops().iter().filter(|op| !matches!(op, DiffOp::Equal { .. })) {
-        added += op.new_range().len();
-        cut += op.old_range().len();
-    }
-    let (mut hunks, mut lines) = (Vec::new(), 0);
+pub fn between(before: &str, after: &str) -> Value {
+    let (old, new) = (edits::lines(before), edits::lines(after));
+    let edits = edits::diff(&old, &new).edits;
+    let added: usize = edits.iter().map(|edit| edit.new.len()).sum();
+    let cut: usize = edits.iter().map(|edit| edit.old.len()).sum();
+    let (mut hunks, mut lines, mut work_left) = (Vec::new(), 0, WORDS_WORK_MAX);
     let mut words = InlineChangeOptions::new();
     words.semantic_cleanup(true);
-    for ops in diff.grouped_ops(AROUND) {
-        let changes = ops.iter().flat_map(|op| -> Box<dyn Iterator<Item = _>> {
-            let bytes = || diff.iter_changes(op).map(|line| line.value().len()).sum::<usize>();
-            if deadline.has_passed() || bytes() > WORDS_BYTES_MAX {
-                return Box::new(diff.iter_changes(op).map(InlineChange::from));
+    for ops in similar::group_diff_ops(operations(&edits, old.len()), AROUND) {
+        let mut hunk = Vec::new();
+        for op in &ops {
+            let (removed, inserted) = (&old[op.old_range()], &new[op.new_range()]);
+            let bytes: usize = removed.iter().chain(inserted).map(|line| line.len()).sum();
+            let is_replacement = matches!(op, DiffOp::Replace { .. });
+            let room = LINES_MAX - lines - hunk.len();
+            match work_left.checked_sub(bytes.saturating_pow(2)).filter(|_| is_replacement) {
+                Some(left) => {
+                    work_left = left;
+                    let diff = TextDiff::configure().diff_slices(removed, inserted);
+                    let (old_len, new_len) = (removed.len(), inserted.len());
+                    let all = DiffOp::Replace { old_index: 0, old_len, new_index: 0, new_len };
+                    let marked = diff.iter_inline_changes_with_options_deadline(&all, words, None);
+                    let start = (op.old_range().start, op.new_range().start);
+                    hunk.extend(marked.take(room).map(|line| shown(&line, start)));
+                }
+                None => {
+                    let plain = op.iter_changes(&old, &new).take(room);
+                    hunk.extend(plain.map(|line| shown(&InlineChange::from(line), (0, 0))));
+                }
             }
-            Box::new(diff.iter_inline_changes_with_options_deadline(op, words, Some(deadline.0)))
-        });
-        let hunk: Vec<Value> = changes.take(LINES_MAX - lines).map(|line| shown(&line)).collect();
+        }
         lines += hunk.len();
         hunks.push(hunk);
         if lines == LINES_MAX {
@@ -45,7 +57,28 @@ pub fn between(before: &str, after: &str, deadline: Deadline) -> Value {
     json!({ "added": added, "cut": cut, "isWhole": lines < LINES_MAX, "hunks": hunks })
 }
 
-fn shown(line: &InlineChange<'_, str>) -> Value {
+/// The edits with the unchanged lines around them.
+fn operations(edits: &[Edit], old_lines: usize) -> Vec<DiffOp> {
+    let (mut ops, mut at) = (Vec::new(), (0, 0));
+    let equal = |(old_index, new_index): (usize, usize), end: usize| {
+        (end > old_index).then(|| DiffOp::Equal { old_index, new_index, len: end - old_index })
+    };
+    for Edit { old, new } in edits {
+        ops.extend(equal(at, old.start));
+        let (old_index, old_len, new_index, new_len) = (old.start, old.len(), new.start, new.len());
+        ops.push(match (old_len, new_len) {
+            (0, _) => DiffOp::Insert { old_index, new_index, new_len },
+            (_, 0) => DiffOp::Delete { old_index, old_len, new_index },
+            _ => DiffOp::Replace { old_index, old_len, new_index, new_len },
+        });
+        at = (old.end, new.end);
+    }
+    ops.extend(equal(at, old_lines));
+    ops
+}
+
+/// `start` is added to the line's positions in the two texts.
+fn shown(line: &InlineChange<'_, str>, start: (usize, usize)) -> Value {
     let mut parts = vec![String::new()];
     for (is_changed, text) in line.values() {
         // Changed parts have odd places.
@@ -70,8 +103,8 @@ fn shown(line: &InlineChange<'_, str>) -> Value {
     }
     json!({
         "kind": kind,
-        "before": line.old_index().map(|at| at + 1),
-        "after": line.new_index().map(|at| at + 1),
+        "before": line.old_index().map(|at| start.0 + at + 1),
+        "after": line.new_index().map(|at| start.1 + at + 1),
         "parts": parts,
         // The text ends here, without a line end.
         "isOpen": is_open,
@@ -81,12 +114,6 @@ fn shown(line: &InlineChange<'_, str>) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use nacre_runtime::clock::Epoch;
-    use std::time::Duration;
-
-    fn changes(before: &str, after: &str) -> Value {
-        between(before, after, Deadline::after(Duration::from_secs(60)))
-    }
 
     /// The lines of all hunks: kind, numbers and parts.
     fn lines(changes: &Value) -> Vec<String> {
@@ -110,7 +137,7 @@ mod tests {
     fn changed_words_are_marked_and_equal_lines_left_out() {
         let before: String = (1..=20).map(|line| format!("line {line}\n")).collect();
         let after = before.replace("line 10\n", "line ten\n");
-        let found = changes(&before, &after);
+        let found = between(&before, &after);
         assert_eq!((&found["added"], &found["cut"]), (&json!(1), &json!(1)));
         let shown = lines(&found);
         assert_eq!(shown.len(), 8);
@@ -120,24 +147,21 @@ mod tests {
 
     #[test]
     fn line_ends_are_part_of_the_text() {
-        let found = changes("a\r\nb", "a\nb");
+        let found = between("a\r\nb", "a\nb");
         assert_eq!(lines(&found)[..2], ["1 · -a\r", "· 1 +a"]);
-        let found = changes("a\nb", "a\nb\n");
+        let found = between("a\nb", "a\nb\n");
         let last = &found["hunks"][0];
         assert_eq!((&last[1]["isOpen"], &last[2]["isOpen"]), (&json!(true), &json!(false)));
-        assert!(changes("same\n", "same\n")["hunks"].as_array().expect("hunks").is_empty());
+        assert!(between("same\n", "same\n")["hunks"].as_array().expect("hunks").is_empty());
     }
 
     #[test]
-    fn long_texts_end_in_time_and_are_shown_in_part() {
+    fn long_texts_are_shown_in_part() {
         let text = |seed: u64| {
             let word = |at: u64| (at * seed).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 44;
             (0..60_000).map(|at| format!("{}\n", word(at))).collect::<String>()
         };
-        let epoch = Epoch::now();
-        let found = between(&text(1), &text(3), Deadline::after(Duration::from_millis(200)));
+        let found = between(&text(1), &text(3));
         assert_eq!((&found["isWhole"], lines(&found).len()), (&json!(false), LINES_MAX));
-        // It would take minutes without a deadline.
-        assert!(epoch.elapsed_ms() < 20_000);
     }
 }

@@ -1,74 +1,144 @@
-//! Two changes of one text, joined.
+//! The three-way merge of two changes to one text.
 
-use nacre_node::jobs::Deadline;
+use super::edits::{self, Edit};
 use serde_json::{Value, json};
-use similar::{MergeResolution, TextDiff, TextMerge};
+use std::ops::Range;
 
-/// Lines of all three texts up to which any merge is fast.
-const ALWAYS_LINES_MAX: usize = 1_500;
-
-/// Runs of changed and unchanged lines on each side of a longer merge.
-const RUNS_MAX: usize = 2_000;
-
-/// The pieces of the joined text, in order: `text` where only one side has changed something, or
-/// both the same; `mine` and `theirs` where a person has to decide. If the merge would take too
-/// long, the whole text is one conflict.
-pub fn pieces(base: &str, mine: &str, theirs: &str, deadline: Deadline) -> Vec<Value> {
-    if !is_affordable(base, [mine, theirs], deadline) {
-        return vec![json!({ "mine": mine, "theirs": theirs })];
-    }
-    let merge = TextMerge::from_lines(base, mine, theirs);
-    let (mut pieces, mut agreed) = (Vec::new(), String::new());
-    let keep = |agreed: &mut String, pieces: &mut Vec<Value>| {
-        if !agreed.is_empty() {
-            pieces.push(json!({ "text": std::mem::take(agreed) }));
-        }
-    };
-    for region in merge.regions() {
-        let mine = region.ours_range().filter_map(|at| merge.ours_line(at));
-        let theirs = region.theirs_range().filter_map(|at| merge.theirs_line(at));
-        match region.resolution() {
-            MergeResolution::Conflict => {
-                keep(&mut agreed, &mut pieces);
-                let (mine, theirs): (String, String) = (mine.collect(), theirs.collect());
-                pieces.push(json!({ "mine": mine, "theirs": theirs }));
-            }
-            MergeResolution::Theirs => agreed.extend(theirs),
-            _ => agreed.extend(mine),
-        }
-    }
-    keep(&mut agreed, &mut pieces);
-    pieces
+/// One side of a merge.
+struct Side<'a> {
+    lines: Vec<&'a str>,
+    /// The edits that were not merged yet, last first.
+    edits: Vec<Edit>,
+    /// Where the last merged edit ends, in the base and in `lines`.
+    merged: (usize, usize),
 }
 
-/// The library's merge cannot be interrupted, so its two diffs are first tried with a deadline.
-fn is_affordable(base: &str, sides: [&str; 2], deadline: Deadline) -> bool {
-    let lines = |text: &str| text.bytes().filter(|byte| matches!(byte, b'\n' | b'\r')).count();
-    let is_fast = |side: &str| {
-        let diff = TextDiff::configure().deadline(deadline.0).diff_lines(base, side);
-        diff.ops().len() <= RUNS_MAX && !deadline.has_passed()
-    };
-    lines(base) + sides.map(lines).iter().sum::<usize>() <= ALWAYS_LINES_MAX
-        || sides.into_iter().all(is_fast)
+impl<'a> Side<'a> {
+    fn new(base: &[&str], text: &'a str) -> Option<Self> {
+        let lines = edits::lines(text);
+        let diff = Some(edits::diff(base, &lines)).filter(|diff| !diff.is_coarse)?;
+        let mut edits = Vec::new();
+        for Edit { old, new } in diff.edits.into_iter().rev() {
+            if old.len() == new.len() {
+                let pairs = old.zip(new).rev();
+                edits.extend(pairs.map(|(x, y)| Edit { old: x..x + 1, new: y..y + 1 }));
+            } else {
+                edits.push(Edit { old, new });
+            }
+        }
+        Some(Self { lines, edits, merged: (0, 0) })
+    }
+
+    /// The position of a base line that is not before the end of the last merged edit.
+    fn position(&self, base: usize) -> usize {
+        base - self.merged.0 + self.merged.1
+    }
+
+    /// Adds the next edit to a region if it overlaps or touches it. Lines that were edited in place
+    /// are independent of each other, so a conflict does not extend to neighbouring settings.
+    fn extend(&mut self, region: &mut Region) -> bool {
+        let Some(next) = self.edits.last() else { return false };
+        let is_in_place = region.is_in_place && next.old.len() == next.new.len();
+        let (start, end) = (next.old.start, region.base.end);
+        if start > end || (start == end && is_in_place && !region.base.is_empty()) {
+            return false;
+        }
+        *region = Region { base: region.base.start..end.max(next.old.end), is_in_place };
+        self.merged = (next.old.end, next.new.end);
+        self.edits.pop();
+        true
+    }
+}
+
+/// Lines of the base whose edits are merged together.
+struct Region {
+    base: Range<usize>,
+    is_in_place: bool,
+}
+
+/// The pieces of the merged text, in order: `text` where only one side has changed something, or
+/// both the same; `mine` and `theirs` for a conflict. `None` if a diff reaches its work limit,
+/// because a conflict would then hide unrelated edits.
+pub fn pieces(base: &str, mine: &str, theirs: &str) -> Option<Vec<Value>> {
+    let base = edits::lines(base);
+    let mut sides = [Side::new(&base, mine)?, Side::new(&base, theirs)?];
+    let (mut pieces, mut at) = (Vec::new(), 0);
+    while let Some(start) = sides.iter().filter_map(|it| Some(it.edits.last()?.old.start)).min() {
+        append(&mut pieces, &[("text", base[at..start].concat())]);
+        let starts = sides.each_ref().map(|side| side.position(start));
+        let mut region = Region { base: start..start, is_in_place: true };
+        while sides.iter_mut().any(|side| side.extend(&mut region)) {}
+        at = region.base.end;
+        let original = base[region.base].concat();
+        let [mine, theirs] =
+            [0, 1].map(|it| sides[it].lines[starts[it]..sides[it].position(at)].concat());
+        if mine == original {
+            append(&mut pieces, &[("text", theirs)]);
+        } else if theirs == original || theirs == mine {
+            append(&mut pieces, &[("text", mine)]);
+        } else {
+            append(&mut pieces, &[("mine", mine), ("theirs", theirs)]);
+        }
+    }
+    append(&mut pieces, &[("text", base[at..].concat())]);
+    Some(pieces)
+}
+
+/// Adds a piece, or extends the last one if it is of the same kind.
+fn append(pieces: &mut Vec<Value>, fields: &[(&str, String)]) {
+    for (name, text) in fields.iter().filter(|_| fields.iter().any(|(_, it)| !it.is_empty())) {
+        match pieces.last_mut().and_then(|last| last.get_mut(name)) {
+            Some(Value::String(last)) => last.push_str(text),
+            _ if *name == "text" => pieces.push(json!({ "text": text })),
+            _ => pieces.push(json!({ "mine": text, "theirs": "" })),
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Duration;
+    use proptest::prelude::*;
 
-    /// Merges with a deadline that has passed.
     fn pieces(base: &str, mine: &str, theirs: &str) -> Vec<Value> {
-        super::pieces(base, mine, theirs, Deadline::after(Duration::ZERO))
+        super::pieces(base, mine, theirs).expect("within the work limit")
+    }
+
+    proptest! {
+        #[test]
+        fn a_single_change_is_kept(base in "([abc]\n){0,12}", text in "([abd]\n){1,12}") {
+            for (mine, theirs) in [(&text, &base), (&base, &text), (&text, &text)] {
+                prop_assert_eq!(pieces(&base, mine, theirs), [json!({ "text": text })]);
+            }
+        }
+
+        #[test]
+        fn no_new_line_is_lost(
+            base in "([abc]\n){0,9}", mine in "([abm]\n){0,9}", theirs in "([act]\n){0,9}",
+        ) {
+            let pieces = pieces(&base, &mine, &theirs);
+            let texts = pieces.iter().flat_map(|it| it.as_object().expect("a piece").values());
+            let all: String = texts.filter_map(Value::as_str).collect();
+            prop_assert_eq!(all.matches('m').count(), mine.matches('m').count());
+            prop_assert_eq!(all.matches('t').count(), theirs.matches('t').count());
+        }
     }
 
     #[test]
-    fn a_long_merge_after_the_deadline_is_one_conflict() {
-        let base = "line\n".repeat(ALWAYS_LINES_MAX);
-        let (mine, theirs) = (format!("a\n{base}"), format!("{base}b\n"));
-        assert_eq!(pieces(&base, &mine, &theirs), [json!({ "mine": mine, "theirs": theirs })]);
-        let merged = super::pieces(&base, &mine, &theirs, Deadline::after(Duration::from_secs(60)));
-        assert_eq!(merged, [json!({ "text": format!("a\n{base}b\n") })]);
+    fn long_texts_with_many_edits_merge() {
+        let text = |is_edited: &dyn Fn(usize) -> bool| -> String {
+            (0..20_000).map(|at| format!("key{at}: {}\n", is_edited(at))).collect()
+        };
+        let (mine, theirs) = (text(&|at| at % 4 == 0), text(&|at| at % 4 == 2));
+        let merged = pieces(&text(&|_| false), &mine, &theirs);
+        assert_eq!(merged, [json!({ "text": text(&|at| at % 2 == 0) })]);
+    }
+
+    #[test]
+    fn a_text_beyond_the_work_limit_is_not_merged() {
+        let base: String = (0..20_000).map(|at| format!("{at}\n")).collect();
+        let reversed: String = edits::lines(&base).into_iter().rev().collect();
+        assert_eq!(super::pieces(&base, &reversed, &format!("{base}new\n")), None);
     }
 
     #[test]
@@ -85,6 +155,15 @@ mod tests {
                     { "text": "a\n" },
                     { "mine": "1\n", "theirs": "2\n" },
                     { "text": "c\nd\nE" },
+                ]),
+            ),
+            (
+                "a\nb\n1\nd\ne\n",
+                "A\nB\n2\nD\ne\n",
+                json!([
+                    { "text": "A\nB\n" },
+                    { "mine": "1\n", "theirs": "2\n" },
+                    { "text": "D\ne\n" },
                 ]),
             ),
             ("", "a\nb\nc\nd\nE\n", json!([{ "mine": "", "theirs": "a\nb\nc\nd\nE\n" }])),

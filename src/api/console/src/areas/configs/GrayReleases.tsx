@@ -38,7 +38,7 @@ const promote = (key: ResourceKey, gray: Gray) =>
     success: t.published,
     note: t.promoteNote,
     target: key,
-    promotes: gray.grayName,
+    promotes: gray,
     // A release that was published through the API has no details of its own.
     version: (current) => ({
       ...detailsOf(current ?? gray),

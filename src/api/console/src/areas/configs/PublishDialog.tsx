@@ -7,8 +7,10 @@ import { refreshAll, useQuery } from "@/lib/query";
 import type { ResourceKey } from "@/lib/router";
 import { useShortcut } from "@/lib/shortcuts";
 import { Alert, Async, FormDialog, openDialog, toast } from "@/ui";
+import { type Choices, resolve } from "./Conflicts";
 import { Diff, FieldChanges, changedDetails } from "./Diff";
 import { Reach } from "./Listeners";
+import { LaterChanges, mayRevert, mergeRelease } from "./Promotion";
 import {
   type Config,
   EMPTY_MD5,
@@ -21,6 +23,7 @@ import {
   review,
 } from "./api";
 import { CommentField, isCommentTooLong, verifyComment } from "./comment";
+import type { Gray } from "./gray";
 import { t } from "./texts";
 
 /** Submits the enclosing form on Ctrl+Enter. */
@@ -42,41 +45,53 @@ interface Publication {
   /** What to publish, given the target's current state. */
   version: (current: Config | null) => Version;
   note?: ComponentChildren;
-  /** A gray release that `after` stops. */
-  promotes?: string;
+  /** A gray release that is merged with later changes, and that `after` stops. */
+  promotes?: Gray;
   /** More buttons. */
   footer?: (current: Config | null) => ComponentChildren;
   after?: () => unknown;
 }
 
-function PublishDialog({ target, close, ...props }: Publication & { close: () => void }) {
+function PublishDialog({ target, promotes, close, ...props }: Publication & { close: () => void }) {
   const [hasConflict, setHasConflict] = useState(false);
   const [comment, setComment] = useState("");
-  const query = useQuery(async (signal) => {
-    const [current, delivery] = await Promise.all([
-      getConfig(target, signal),
-      getDelivery(target, signal),
-    ]);
-    const version = props.version(current);
-    const { content } = version;
-    const type = formatToCheck(version.type, version.dataKey);
-    return {
-      current,
-      delivery,
-      version,
-      ...(await review(target, { content, type, before: current?.content ?? "" }, signal)),
-    };
-  }, []);
+  // Choices apply only to the version of the configuration for which they were made.
+  const [chosen, setChosen] = useState<{ md5?: string; choices: Choices }>({ choices: {} });
+  const choicesFor = (current: Config | null) =>
+    chosen.md5 === current?.md5 ? chosen.choices : {};
+  const query = useQuery(
+    async (signal) => {
+      const [current, delivery] = await Promise.all([
+        getConfig(target, signal),
+        getDelivery(target, signal),
+      ]);
+      const version = props.version(current);
+      const pieces = promotes ? await mergeRelease(target, promotes, current, signal) : null;
+      const content = pieces ? resolve(pieces, choicesFor(current)) : version.content;
+      const type = formatToCheck(version.type, version.dataKey);
+      const reviewed =
+        content === null
+          ? null
+          : {
+              content,
+              ...(await review(target, { content, type, before: current?.content ?? "" }, signal)),
+            };
+      return { current, delivery, version, pieces, reviewed };
+    },
+    [chosen],
+  );
+  const isDangerous =
+    promotes && query.data && mayRevert(promotes, query.data.current, query.data.pieces);
 
   async function publish() {
-    if (!query.data) return false;
-    const { current } = query.data;
+    if (!query.data?.reviewed) return false;
+    const { current, reviewed } = query.data;
     try {
       // The compare-and-swap covers only the content, so details are taken from the latest state.
       const latest = await getConfig(target);
       await publishConfig(
         target,
-        props.version(latest ?? current),
+        { ...props.version(latest ?? current), content: reviewed.content },
         current?.md5 ?? EMPTY_MD5,
         comment,
       );
@@ -94,7 +109,7 @@ function PublishDialog({ target, close, ...props }: Publication & { close: () =>
 
   const footer = query.data && (
     <>
-      {query.data.problems.length === 0 && <SubmitShortcut />}
+      {query.data.reviewed?.problems.length === 0 && !isDangerous && <SubmitShortcut />}
       {props.footer?.(query.data.current)}
     </>
   );
@@ -103,7 +118,8 @@ function PublishDialog({ target, close, ...props }: Publication & { close: () =>
       wide
       title={props.title}
       submitLabel={props.action}
-      submitDisabled={!query.data || isCommentTooLong(comment)}
+      danger={isDangerous}
+      submitDisabled={!query.data?.reviewed || query.loading || isCommentTooLong(comment)}
       onSubmit={publish}
       onClose={close}
       footer={footer}
@@ -112,22 +128,31 @@ function PublishDialog({ target, close, ...props }: Publication & { close: () =>
       {props.note && <p>{props.note}</p>}
       <CommentField value={comment} onChange={setComment} />
       <Async query={query}>
-        {({ current, delivery, version, changes, problems }) => (
+        {({ current, delivery, version, pieces, reviewed }) => (
           <>
             <Reach
               delivery={delivery}
-              grayCount={current?.grayNames?.filter((name) => name !== props.promotes).length}
+              grayCount={current?.grayNames?.filter((name) => name !== promotes?.grayName).length}
             />
             {current?.dataKey && !version.dataKey && (
               <Alert tone="danger">{t.replacesCiphertext}</Alert>
             )}
-            {problems[0] && (
-              <Alert tone="danger" title={t.formatErrors(problems.length)}>
-                {t.problem(problems[0])}
+            {promotes && (
+              <LaterChanges
+                gray={promotes}
+                current={current}
+                pieces={pieces}
+                choices={choicesFor(current)}
+                onChange={(choices) => setChosen({ md5: current?.md5, choices })}
+              />
+            )}
+            {reviewed?.problems[0] && (
+              <Alert tone="danger" title={t.formatErrors(reviewed.problems.length)}>
+                {t.problem(reviewed.problems[0])}
               </Alert>
             )}
             <FieldChanges changes={changedDetails(current, version)} />
-            <Diff changes={changes} />
+            {reviewed && <Diff changes={reviewed.changes} />}
           </>
         )}
       </Async>

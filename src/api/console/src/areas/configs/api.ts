@@ -2,6 +2,7 @@
 
 import { ApiError, type Paged, api } from "@/lib/api";
 import type { PageProps, ResourceKey } from "@/lib/router";
+import { t } from "./texts";
 
 /** As the expected MD5 of a publish, it creates the configuration and never replaces one. */
 export const EMPTY_MD5 = "d41d8cd98f00b204e9800998ecf8427e";
@@ -56,6 +57,7 @@ export interface Config extends ConfigRow, Version {
   /** The user and address of the latest publish. */
   createUser: string;
   createIp: string;
+  createTime: number;
   grayNames?: string[];
 }
 
@@ -199,10 +201,13 @@ export const publishConfig = (
 /** The format to check a content against. Ciphertext has none. */
 export const formatToCheck = (type: string, dataKey?: string) => (dataKey ? "text" : type);
 
-/** Checks `content` and compares it with `before`. With `baseMd5`, also merges the two. */
+/**
+ * Checks `content` and compares it with `before`. With `baseMd5`, or the `grayName` of the release
+ * that has this content, also merges the two.
+ */
 export async function review(
   key: ResourceKey,
-  request: { content: string; type: string; before?: string; baseMd5?: string },
+  request: { content: string; type: string; before?: string; baseMd5?: string; grayName?: string },
   signal?: AbortSignal,
 ): Promise<Review> {
   const isTooLarge = [request.content, request.before ?? ""].some(
@@ -285,3 +290,6 @@ function versionOf(
 export const operationOf = ({ opType }: { opType: string }) => opType.trim() as "I" | "U" | "D";
 
 export const authorOf = ({ srcUser, srcIp }: Author) => srcUser || srcIp;
+
+export const publisherOf = (config: Config | null) =>
+  config?.createUser || config?.createIp || t.anotherUser;

@@ -186,7 +186,15 @@ export const t = defineTexts(
     stopOrphanReach: "Clients that match this rule immediately lose its content:",
     grayNotStopped: (name: string) =>
       `Gray release ${name} was not stopped, because it changed after your review.`,
-    promoteNote: "Its content replaces that of the configuration, and the gray release ends.",
+    promoteNote: "Its changes are published to the configuration, and the gray release ends.",
+    promoteMerged: (user: string) =>
+      `${user} changed the configuration after this release began. Those changes are kept.`,
+    promoteConflicts: (user: string) =>
+      `${user} changed the same lines after this release began. Choose a version for each conflict. Other changes are kept.`,
+    promoteReverts: (user: string) =>
+      `${user} changed the configuration after this release began, and the changes cannot be merged. Publishing reverts them as shown below.`,
+    promoteCreates: "The configuration does not exist, or was deleted. Publishing creates it.",
+    bothGrayFirst: "Both, the gray release first",
     publishToAll: "Publish to all clients",
     stop: "Stop",
     stopRelease: "Stop gray release",
@@ -263,6 +271,11 @@ export const t = defineTexts(
     cloneOntoSource: (name: string) =>
       `${name} is a source. Change its data ID or group, or select another namespace.`,
     cloneDuplicate: (name: string) => `Two clones are named ${name}.`,
+    cloneReviewHint: "You review the differences before anything is overwritten.",
+    cloneReviewTitle: "Overwrite existing configurations?",
+    cloneOverwrites: (n: number, created: number, namespace: string) =>
+      `This overwrites ${plural(n, "configuration")} in ${namespace}${created > 0 ? `, and creates ${created}` : ""}. Listeners are notified immediately. A configuration that changes after this review is not overwritten.`,
+    back: "Back",
     reportTitle: { import: "Import report", clone: "Clone report" },
     reportCounts: (kind: "import" | "clone", done: number, skipped: number, failed: number) =>
       `${done} ${kind === "import" ? "imported" : "cloned"}, ${skipped} skipped, ${failed} failed`,
@@ -469,7 +482,14 @@ export const t = defineTexts(
     graysStillServed: "正式配置不存在，但命中规则的客户端仍会收到以下灰度版本。",
     stopOrphanReach: "命中此规则的客户端将立即失去灰度内容：",
     grayNotStopped: (name) => `灰度版本 ${name} 在预览后发生了变更，因此未停止。`,
-    promoteNote: "灰度内容将替换正式配置的内容，随后灰度结束。",
+    promoteNote: "灰度中的修改将发布到正式配置，随后灰度结束。",
+    promoteMerged: (user) => `灰度开始后，${user} 修改过正式配置。这些修改会被保留。`,
+    promoteConflicts: (user) =>
+      `灰度开始后，${user} 修改过相同的行。请为每处冲突选择一个版本，其他修改会被保留。`,
+    promoteReverts: (user) =>
+      `灰度开始后，${user} 修改过正式配置，且无法自动合并。发布将撤销这些修改，差异如下。`,
+    promoteCreates: "正式配置不存在或已被删除。发布将创建该配置。",
+    bothGrayFirst: "两者都保留，灰度在前",
     publishToAll: "发布到所有客户端",
     stop: "停止",
     stopRelease: "停止灰度",
@@ -537,6 +557,11 @@ export const t = defineTexts(
     newGroup: (name) => `${name} 的新分组`,
     cloneOntoSource: (name) => `${name} 是源配置。请修改 Data ID 或分组，或选择其他命名空间。`,
     cloneDuplicate: (name) => `有两个克隆配置都名为 ${name}。`,
+    cloneReviewHint: "覆盖前会先显示差异供你确认。",
+    cloneReviewTitle: "覆盖已存在的配置？",
+    cloneOverwrites: (n, created, namespace) =>
+      `将覆盖 ${namespace} 中的 ${n} 个配置${created > 0 ? `，并新建 ${created} 个` : ""}，并立即通知监听者。预览之后又被修改的配置不会被覆盖。`,
+    back: "上一步",
     reportTitle: { import: "导入结果", clone: "克隆结果" },
     reportCounts: (kind, done, skipped, failed) =>
       `已${kind === "import" ? "导入" : "克隆"} ${done} 个，跳过 ${skipped} 个，失败 ${failed} 个`,

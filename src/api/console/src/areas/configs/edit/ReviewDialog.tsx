@@ -4,14 +4,11 @@ import { Diff, type FieldChange, FieldChanges, changedDetails } from "../Diff";
 import { Reach } from "../Listeners";
 import { SubmitShortcut } from "../PublishDialog";
 import { UnknownNamespace } from "../UnknownNamespace";
-import type { Config } from "../api";
+import { publisherOf } from "../api";
 import { CommentField, isCommentTooLong } from "../comment";
 import { t } from "../texts";
 import type { Mode } from "./form";
 import type { Plan } from "./plan";
-
-export const publisherOf = (config: Config | null) =>
-  config?.createUser || config?.createIp || t.anotherUser;
 
 function changedFields({ release, stored: { config, gray }, fields }: Plan): FieldChange[] {
   if (!release) return changedDetails(config, fields);

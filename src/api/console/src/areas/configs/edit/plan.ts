@@ -97,8 +97,10 @@ export async function makePlan(session: Session, draft: Draft): Promise<Plan> {
 /** Returns false if the content on the server is no longer the one that was reviewed. */
 export async function execute(session: Session, plan: Plan, comment: string): Promise<boolean> {
   // The compare-and-swap covers only the content, so the other fields are read again.
-  const { target, fields, release, latest, casMd5 } = await loadState(session, plan.draft);
+  const { target, fields, release, stored, latest, casMd5 } = await loadState(session, plan.draft);
   if (casMd5 !== plan.casMd5) return false;
+  // A new release must start from the latest content, or its promotion would revert a change.
+  if (session.mode.kind === "newGray" && stored.config?.md5 !== plan.base?.md5) return false;
   const { content } = plan.draft;
   const version = { ...fields, content, dataKey: dataKeyOf(content, latest) };
   try {

@@ -2,10 +2,11 @@ import { useState } from "preact/hooks";
 import { api } from "@/lib/api";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
-import { Alert, Field, FormDialog, SelectField, TextField, openDialog } from "@/ui";
+import { Alert, Button, Field, FormDialog, SelectField, TextField, openDialog } from "@/ui";
 import type { ConfigRow } from "../api";
 import { t } from "../texts";
 import { type Policy, type TransferResult, transfer } from "./Report";
+import { type Overwrite, Overwrites, loadOverwrites } from "./overwrites";
 
 /** The server's limit for an import or a clone. */
 const TIMEOUT_MS = 600_000;
@@ -16,16 +17,13 @@ function PolicyField({ value, onChange }: { value: Policy; onChange: (policy: Po
     label: t.policies[value],
   }));
   return (
-    <>
-      <SelectField
-        label={t.policy}
-        value={value}
-        onChange={onChange}
-        options={options}
-        hint={value === "ABORT" && t.abortHint}
-      />
-      {value === "OVERWRITE" && <Alert tone="warning">{t.overwriteReach}</Alert>}
-    </>
+    <SelectField
+      label={t.policy}
+      value={value}
+      onChange={onChange}
+      options={options}
+      hint={value === "ABORT" && t.abortHint}
+    />
   );
 }
 
@@ -63,6 +61,7 @@ function ImportDialog({ namespace, close }: { namespace: string; close: () => vo
         )}
       </Field>
       <PolicyField value={policy} onChange={setPolicy} />
+      {policy === "OVERWRITE" && <Alert tone="warning">{t.overwriteReach}</Alert>}
     </FormDialog>
   );
 }
@@ -82,14 +81,26 @@ function CloneDialog({
   const [target, setTarget] = useState(me.canWrite(namespace, "configs") ? namespace : "");
   const [policy, setPolicy] = useState<Policy>("ABORT");
   const [copies, setCopies] = useState(
-    rows.map((row) => ({ cfgId: row.id, dataId: row.dataId, group: row.groupName })),
+    rows.map((row) => ({ source: row, dataId: row.dataId, group: row.groupName })),
   );
+  const [overwrites, setOverwrites] = useState<Overwrite[]>();
   const rename = (at: number, change: { dataId?: string; group?: string }) =>
     setCopies((copies) =>
       copies.map((copy, index) => (index === at ? { ...copy, ...change } : copy)),
     );
 
-  function submit() {
+  function clone(items: object[]) {
+    const options = {
+      query: { targetNamespaceId: target, policy },
+      headers: { "content-type": "application/json" },
+      timeoutMs: TIMEOUT_MS,
+    };
+    return transfer("clone", target, policy, () =>
+      api.post<TransferResult>("console/cs/config/clone", JSON.stringify(items), options),
+    );
+  }
+
+  async function submit() {
     const trimmed = copies.map((copy) => ({
       ...copy,
       dataId: copy.dataId.trim(),
@@ -101,15 +112,29 @@ function CloneDialog({
     if (source) throw new Error(t.cloneOntoSource(source));
     const duplicate = names.find((name, index) => names.indexOf(name) !== index);
     if (duplicate) throw new Error(t.cloneDuplicate(duplicate));
-    const options = {
-      query: { targetNamespaceId: target, policy },
-      headers: { "content-type": "application/json" },
-      timeoutMs: TIMEOUT_MS,
-    };
-    return transfer("clone", target, policy, () =>
-      api.post<TransferResult>("console/cs/config/clone", JSON.stringify(trimmed), options),
-    );
+    if (policy !== "OVERWRITE")
+      return clone(trimmed.map(({ source, ...name }) => ({ cfgId: source.id, ...name })));
+    const found = await loadOverwrites(namespace, target, trimmed);
+    if (!found.some(({ replaced }) => replaced)) return clone(found.map(({ request }) => request));
+    setOverwrites(found);
+    return false;
   }
+
+  if (overwrites)
+    return (
+      <FormDialog
+        key="review"
+        wide
+        danger
+        title={t.cloneReviewTitle}
+        submitLabel={t.policies.OVERWRITE}
+        footer={<Button onClick={() => setOverwrites(undefined)}>{t.back}</Button>}
+        onSubmit={() => clone(overwrites.map(({ request }) => request))}
+        onClose={close}
+      >
+        <Overwrites overwrites={overwrites} namespace={me.namespaceName(target)} />
+      </FormDialog>
+    );
 
   const options = [
     { value: "", label: t.selectNamespace, disabled: true },
@@ -120,7 +145,6 @@ function CloneDialog({
       wide
       title={t.cloneTitle(rows.length)}
       submitLabel={t.clone}
-      danger={policy === "OVERWRITE"}
       onSubmit={submit}
       onClose={close}
     >
@@ -132,6 +156,7 @@ function CloneDialog({
         options={options}
       />
       <PolicyField value={policy} onChange={setPolicy} />
+      {policy === "OVERWRITE" && <p class="muted">{t.cloneReviewHint}</p>}
       <div class="config-clone">
         {[t.source, t.dataId, common.group].map((header) => (
           <strong key={header}>{header}</strong>

@@ -1,0 +1,215 @@
+//! A line diff that is bounded by work, not by time, so that the same texts always give the same
+//! result. `similar` can be stopped only by a deadline.
+//!
+//! It is Myers' greedy search over the lines that occur in both texts.
+
+use ahash::AHashMap;
+use similar::DiffableStr;
+use std::ops::Range;
+
+/// Lines that one round of the search may add or remove. The next round continues from the
+/// furthest point, so the result may not be minimal. Memory grows with the square of this number.
+const ROUND_EDITS_MAX: usize = 1_024;
+
+/// Line comparisons of one diff. Beyond it, the remaining lines are one edit.
+const STEPS_MAX: usize = 8_000_000;
+
+/// The lines `old` are replaced by the lines `new`. At most one of the ranges is empty.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Edit {
+    pub old: Range<usize>,
+    pub new: Range<usize>,
+}
+
+pub struct LineDiff {
+    /// In order, with unchanged lines between them.
+    pub edits: Vec<Edit>,
+    /// The work limit was reached, so the last edit may include any number of unchanged lines.
+    pub is_coarse: bool,
+}
+
+/// The lines of a text, with their line ends.
+pub fn lines(text: &str) -> Vec<&str> {
+    text.tokenize_lines()
+}
+
+pub fn diff(old: &[&str], new: &[&str]) -> LineDiff {
+    let prefix = old.iter().zip(new).take_while(|(a, b)| a == b).count();
+    let (old, new) = (&old[prefix..], &new[prefix..]);
+    let suffix = old.iter().rev().zip(new.iter().rev()).take_while(|(a, b)| a == b).count();
+    let (old, new) = (&old[..old.len() - suffix], &new[..new.len() - suffix]);
+    let [(old_ids, old_at), (new_ids, new_at)] = shared_lines([old, new]);
+    let mut search = Search { old: &old_ids, new: &new_ids, steps: 0, matches: Vec::new() };
+    let is_coarse = !search.run();
+    let (mut edits, mut from) = (Vec::<Edit>::new(), (0, 0));
+    let mut steps = 0;
+    let matches = search.matches.into_iter().map(|(x, y)| (old_at[x], new_at[y]));
+    for (x, y) in matches.chain([(old.len(), new.len())]) {
+        let edit = Edit { old: from.0..x, new: from.1..y };
+        from = (x + 1, y + 1);
+        if edit.old.is_empty() && edit.new.is_empty() {
+            continue;
+        }
+        match edits.last_mut() {
+            Some(last) if steps < STEPS_MAX && can_join(last, &edit, [old, new], &mut steps) => {
+                last.old.end += edit.old.len();
+                last.new.end += edit.new.len();
+            }
+            _ => edits.push(edit),
+        }
+    }
+    let shifted = |range: Range<usize>| range.start + prefix..range.end + prefix;
+    let edits = edits.into_iter().map(|it| Edit { old: shifted(it.old), new: shifted(it.new) });
+    LineDiff { edits: edits.collect(), is_coarse }
+}
+
+/// For each text, the lines that the other also has: a number for each content, and the positions.
+fn shared_lines(texts: [&[&str]; 2]) -> [(Vec<usize>, Vec<usize>); 2] {
+    let (mut ids, mut occurs) = (AHashMap::new(), Vec::new());
+    let texts = [0, 1].map(|side| {
+        let number = |line| {
+            let id = *ids.entry(line).or_insert(occurs.len());
+            if id == occurs.len() {
+                occurs.push([false; 2]);
+            }
+            occurs[id][side] = true;
+            id
+        };
+        texts[side].iter().map(number).collect::<Vec<_>>()
+    });
+    texts.map(|ids| ids.into_iter().zip(0..).filter(|(id, _)| occurs[*id] == [true; 2]).unzip())
+}
+
+/// Whether an insertion or deletion among repeated lines can move up to the previous edit. Together
+/// they are usually one changed line.
+fn can_join(last: &Edit, edit: &Edit, [old, new]: [&[&str]; 2], steps: &mut usize) -> bool {
+    let (lines, range) = match (edit.old.is_empty(), edit.new.is_empty()) {
+        (true, _) => (new, &edit.new),
+        (_, true) => (old, &edit.old),
+        _ => return false,
+    };
+    (1..=edit.old.start - last.old.end).all(|back| {
+        *steps += 1;
+        lines[range.start - back] == lines[range.end - back]
+    })
+}
+
+struct Search<'a> {
+    old: &'a [usize],
+    new: &'a [usize],
+    steps: usize,
+    /// The positions of the lines that are kept, in order.
+    matches: Vec<(usize, usize)>,
+}
+
+/// The furthest point that a number of edits reaches on one diagonal.
+#[derive(Clone, Copy)]
+struct Path {
+    end: (u32, u32),
+    /// Equal lines that lead to `end`.
+    equal: u32,
+    /// Its predecessor in the previous row.
+    parent: u32,
+}
+
+impl Search<'_> {
+    /// Returns false if the work limit ended the search.
+    fn run(&mut self) -> bool {
+        let mut from = (0, 0);
+        while from.0 < self.old.len() && from.1 < self.new.len() {
+            if self.steps >= STEPS_MAX {
+                return false;
+            }
+            from = self.round(from);
+        }
+        true
+    }
+
+    /// Adds the matches of the path that leads furthest, and returns its end.
+    fn round(&mut self, from: (usize, usize)) -> (usize, usize) {
+        let goal = (self.old.len() as u32, self.new.len() as u32);
+        let progress = |path: &Path| path.end.0 + path.end.1;
+        // `rows[edits][deletions]`; `None` is outside the texts.
+        let mut rows = vec![vec![self.extend((from.0 as u32, from.1 as u32), 0)]];
+        while let Some(last) = rows.last()
+            && rows.len() <= ROUND_EDITS_MAX
+            && self.steps < STEPS_MAX
+            && !last.iter().flatten().any(|path| path.end == goal)
+        {
+            let next = |at: usize| {
+                let step = |parent: usize, (dx, dy): (u32, u32)| {
+                    let (x, y) = last.get(parent).copied()??.end;
+                    (x + dx <= goal.0 && y + dy <= goal.1).then_some(((x + dx, y + dy), parent))
+                };
+                let deletion = at.checked_sub(1).and_then(|parent| step(parent, (1, 0)));
+                let (start, parent) = deletion.max(step(at, (0, 1)))?;
+                self.extend(start, parent)
+            };
+            let row: Vec<_> = (0..=last.len()).map(next).collect();
+            self.steps += row.len();
+            rows.push(row);
+        }
+        let furthest = rows.pop().into_iter().flatten().flatten().max_by_key(progress);
+        let (mut path, first) = (furthest, self.matches.len());
+        while let Some(Path { end: (x, y), equal, parent }) = path {
+            self.matches.extend((1..=equal).map(|back| ((x - back) as usize, (y - back) as usize)));
+            path = rows.pop().and_then(|row| row[parent as usize]);
+        }
+        self.matches[first..].reverse();
+        let (x, y) = furthest.map_or(goal, |path| path.end);
+        (x as usize, y as usize)
+    }
+
+    /// Follows equal lines.
+    fn extend(&mut self, (x, y): (u32, u32), parent: usize) -> Option<Path> {
+        let (old, new) = (self.old.get(x as usize..)?, self.new.get(y as usize..)?);
+        let mut equal = 0;
+        while equal < old.len() && equal < new.len() && old[equal] == new[equal] {
+            equal += 1;
+        }
+        self.steps += equal;
+        let equal = equal as u32;
+        Some(Path { end: (x + equal, y + equal), equal, parent: parent as u32 })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    fn patched<'a>(old: &[&'a str], new: &[&'a str], edits: &[Edit]) -> Vec<&'a str> {
+        let (mut result, mut at) = (Vec::new(), 0);
+        for edit in edits {
+            result.extend(&old[at..edit.old.start]);
+            assert_eq!(result.len(), edit.new.start);
+            result.extend(&new[edit.new.clone()]);
+            at = edit.old.end;
+        }
+        result.extend(&old[at..]);
+        result
+    }
+
+    proptest! {
+        #[test]
+        fn the_edits_are_a_shortest_patch(old in "([abcx]\n){0,30}", new in "([abcy]\n){0,30}") {
+            let (old, new) = (lines(&old), lines(&new));
+            let edits = diff(&old, &new).edits;
+            prop_assert_eq!(&patched(&old, &new, &edits), &new);
+            let shortest = similar::capture_diff_slices(similar::Algorithm::RawMyers, &old, &new);
+            let changed = shortest.iter().filter(|op| op.tag() != similar::DiffTag::Equal);
+            let removed: usize = changed.map(|op| op.old_range().len()).sum();
+            prop_assert_eq!(edits.iter().map(|edit| edit.old.len()).sum::<usize>(), removed);
+        }
+    }
+
+    #[test]
+    fn a_diff_beyond_the_work_limit_is_coarse_but_correct() {
+        let old: String = (0..20_000).map(|number| format!("{number}\n")).collect();
+        let old = lines(&old);
+        let new: Vec<_> = old.iter().rev().copied().collect();
+        let LineDiff { edits, is_coarse } = diff(&old, &new);
+        assert!(is_coarse);
+        assert_eq!(patched(&old, &new, &edits), new);
+    }
+}
