@@ -2,7 +2,9 @@
 //! simulation of `nacre-shards`.
 
 use super::availability::{ALL, assert_listed, connect, provide, wait_listed};
+use nacre_client::messages::Messages;
 use nacre_client::{Client, ServiceName};
+use nacre_proto::typed::naming::{Service, SubscribeRequest, SubscribeResponse};
 use nacre_testkit::http::{Client as HttpClient, Response};
 use nacre_testkit::testbed::firewall::Rule;
 use nacre_testkit::testbed::{DEADLINE, STABLE_LEADER, Testbed, throughout, wait_until};
@@ -25,6 +27,16 @@ fn wait_redirected(client: &Client) {
     });
 }
 
+fn subscribe_typed(bed: &Testbed, node: usize, name: &str) -> Messages<SubscribeResponse> {
+    let path = "/nacre.naming.v1.NamingService/Subscribe";
+    let mut call = Messages::open(bed[node].endpoint().grpc(), path, &[], DEADLINE).expect("open");
+    let service = Some(Service { name: name.into(), ..Service::default() });
+    call.send(&SubscribeRequest { service, ..SubscribeRequest::default() }).expect("send");
+    call.end().expect("end the request");
+    call.next(DEADLINE).expect("the first list");
+    call
+}
+
 #[test]
 fn followers_that_lose_each_other_shed_their_subscribers_and_delete_no_override() {
     let (bed, [leader, first, second]) = Testbed::running(&[
@@ -35,6 +47,7 @@ fn followers_that_lose_each_other_shed_their_subscribers_and_delete_no_override(
     ]);
     let subscriber = connect(&bed, first);
     subscriber.subscribe(&ServiceName::public("other"), "").expect("subscribe");
+    let mut stream = subscribe_typed(&bed, first, "other");
     let rule = Rule::DROP.from(first).to(second);
     [rule, rule.reversed()].into_iter().for_each(|rule| bed.network.add_rule(rule));
     let provider = provide(&bed, second, "orders");
@@ -53,6 +66,7 @@ fn followers_that_lose_each_other_shed_their_subscribers_and_delete_no_override(
     assert!(query.is_err_and(|error| error.to_string().contains("incomplete")));
     assert_eq!(bed[first].endpoint().read("app"), Ok(None), "configs are still served");
     subscriber.wait_closed(DEADLINE).expect("the node closes the subscriber");
+    assert!(stream.status(DEADLINE).expect("the stream ends").starts_with("14 "));
     assert_listed(&bed, &[leader], "orders", 0);
 
     bed.network.heal();
