@@ -5,8 +5,8 @@
 //! member keeps serving its clients.
 
 use super::limits::{
-    INCOMPLETE_REPORT_MS, INCOMPLETE_UNREADY_MS, LEADER_TRANSFER_MS, RECONNECT_GRACE_MS,
-    REPLACEMENT_MS,
+    INCOMPLETE_REPORT_MS, INCOMPLETE_UNREADY_MS, INTERRUPTION_MS, LEADER_TRANSFER_MS,
+    RECONNECT_GRACE_FACTOR, RECONNECT_GRACE_MS, REPLACEMENT_MS,
 };
 use super::retention::Visibility;
 use std::collections::BTreeMap;
@@ -122,13 +122,35 @@ pub struct Assessment {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Timers {
     absent_since_ms: BTreeMap<u64, u64>,
-    missing_since_ms: Option<u64>,
+    missing: Option<Streak>,
     /// No member was missing at some time since this node began to serve.
     was_complete: bool,
+    isolation: Option<Streak>,
     isolated_until_ms: u64,
     better_leader_since_ms: Option<u64>,
-    /// Since when another voter has reported complete lists.
-    replacement_since_ms: Option<u64>,
+    /// Another voter reports complete lists.
+    replacement: Option<Streak>,
+}
+
+/// The period in which a condition has held, except for short interruptions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Streak {
+    first_ms: u64,
+    last_ms: u64,
+}
+
+impl Streak {
+    fn duration_ms(self) -> u64 {
+        self.last_ms - self.first_ms
+    }
+
+    fn next(previous: Option<Self>, now_ms: u64, holds: bool) -> Option<Self> {
+        let first_ms = previous.map_or(now_ms, |streak| streak.first_ms);
+        match holds {
+            true => Some(Self { first_ms, last_ms: now_ms }),
+            false => previous.filter(|streak| now_ms < streak.last_ms + INTERRUPTION_MS),
+        }
+    }
 }
 
 impl Voter<'_> {
@@ -212,8 +234,10 @@ impl Inputs<'_> {
 
     fn excluded(&self, is_complete: bool) -> Vec<u64> {
         let has_complete = is_complete || self.any_reports(Lists::Complete);
+        let lacks_instances =
+            |voter: &Voter<'_>| voter.reports(Lists::Incomplete) || voter.reports(Lists::Isolated);
         // A starting voter counts as idle, so it must not own the instances of HTTP clients.
-        self.nodes(|of| of.is_starting() || has_complete && of.reports(Lists::Incomplete))
+        self.nodes(|voter| voter.is_starting() || has_complete && lacks_instances(voter))
     }
 
     /// For a node that is not isolated.
@@ -254,14 +278,14 @@ impl Assessment {
         let is_isolated = !is_connected && complete.is_empty();
 
         let timers = self.timers.next(now_ms, inputs, is_isolated, better_leader.is_some());
-        let has_lasted = |since_ms: Option<u64>, ms| since_ms.is_some_and(|at| now_ms >= at + ms);
         // A node that has just started has no clients to lose, so it does not wait.
-        let has_held =
-            |since_ms, ms| has_lasted(since_ms, if timers.was_complete { ms } else { 0 });
+        let has_held = |streak: Option<Streak>, ms| {
+            streak.is_some_and(|of| of.duration_ms() >= ms || !timers.was_complete)
+        };
         let is_recent = |since_ms: &u64| now_ms < since_ms + inputs.retention_ms;
         let unreachable =
             inputs.nodes(|voter| timers.absent_since_ms.get(&voter.node).is_some_and(is_recent));
-        let is_incomplete = has_held(timers.missing_since_ms, INCOMPLETE_REPORT_MS);
+        let is_incomplete = has_held(timers.missing, INCOMPLETE_REPORT_MS);
         let lists = match () {
             () if !is_connected => Lists::Isolated,
             () if is_incomplete => Lists::Incomplete,
@@ -271,7 +295,7 @@ impl Assessment {
             () => Lists::Unknown,
         };
         // When a partition heals, one node is complete shortly before the others.
-        let is_replaced = has_held(timers.replacement_since_ms, REPLACEMENT_MS);
+        let is_replaced = has_held(timers.replacement, REPLACEMENT_MS);
         let mut excluded = inputs.excluded(lists == Lists::Complete);
         excluded.extend((is_incomplete && is_replaced).then_some(inputs.node));
         let is_source =
@@ -280,7 +304,7 @@ impl Assessment {
             Some(_) => voter.reports(Lists::Complete),
             None => presence(voter) != Presence::Idle,
         };
-        let is_unready = inputs.serves && has_held(timers.missing_since_ms, INCOMPLETE_UNREADY_MS);
+        let is_unready = inputs.serves && has_held(timers.missing, INCOMPLETE_UNREADY_MS);
         let sources = inputs.nodes(is_source);
         Self {
             has_quorum,
@@ -289,12 +313,16 @@ impl Assessment {
                 true => Visibility::Isolated,
                 false => inputs.visibility(!unreachable.is_empty()),
             },
-            missing: if is_unready { missing } else { Vec::new() },
+            missing: if is_unready { non_empty_or(missing, &self.missing) } else { Vec::new() },
             unreachable,
-            replacements: if is_unready && is_replaced { complete } else { Vec::new() },
+            replacements: match is_unready && is_replaced {
+                true => non_empty_or(complete, &self.replacements),
+                false => Vec::new(),
+            },
             excluded,
-            better_leader: better_leader
-                .filter(|_| has_lasted(timers.better_leader_since_ms, LEADER_TRANSFER_MS)),
+            better_leader: better_leader.filter(|_| {
+                timers.better_leader_since_ms.is_some_and(|at| now_ms >= at + LEADER_TRANSFER_MS)
+            }),
             may_clean_up: is_leader
                 && lists == Lists::Complete
                 && sources.len() == inputs.voters.len(),
@@ -307,6 +335,10 @@ impl Assessment {
             timers,
         }
     }
+}
+
+fn non_empty_or(nodes: Vec<u64>, previous: &[u64]) -> Vec<u64> {
+    if nodes.is_empty() { previous.to_vec() } else { nodes }
 }
 
 impl Timers {
@@ -325,18 +357,24 @@ impl Timers {
         };
         let is_missing = inputs.any_is(Presence::Missing);
         // A link that keeps reconnecting must not restart the timer.
-        let is_repairing = self.missing_since_ms.is_some() && inputs.any_is(Presence::Syncing);
+        let is_repairing = self.missing.is_some() && inputs.any_is(Presence::Syncing);
+        let is_resolved = !is_missing && !is_repairing && !inputs.any_is(Presence::Lost);
+        let isolation = Streak::next(self.isolation, now_ms, is_isolated && inputs.serves);
+        let grace_end_ms = |isolation: Streak| {
+            let grace_ms = isolation.duration_ms() * RECONNECT_GRACE_FACTOR;
+            isolation.last_ms + grace_ms.min(RECONNECT_GRACE_MS)
+        };
         Self {
             absent_since_ms: inputs.voters.iter().filter_map(absent_since).collect(),
-            missing_since_ms: since(self.missing_since_ms, is_missing || is_repairing),
+            missing: Streak::next(self.missing, now_ms, is_missing || is_repairing)
+                .filter(|_| !is_resolved),
             was_complete: self.was_complete || inputs.serves && !is_missing,
             // When a partition heals, the links return one after the other.
-            isolated_until_ms: match is_isolated && inputs.serves {
-                true => now_ms + RECONNECT_GRACE_MS,
-                false => self.isolated_until_ms,
-            },
-            replacement_since_ms: since(
-                self.replacement_since_ms,
+            isolated_until_ms: isolation.map_or(0, grace_end_ms).max(self.isolated_until_ms),
+            isolation,
+            replacement: Streak::next(
+                self.replacement,
+                now_ms,
                 inputs.any_reports(Lists::Complete),
             ),
             better_leader_since_ms: since(self.better_leader_since_ms, has_better_leader),

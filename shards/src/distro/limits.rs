@@ -45,12 +45,19 @@ pub const INCOMPLETE_UNREADY_MS: u64 = 10_000;
 /// Milliseconds for which another node must have been complete to take over this node's clients.
 pub const REPLACEMENT_MS: u64 = 5_000;
 
+/// Milliseconds for which a lost probe or a stall may hide a missing member or a complete node
+/// without restarting the times above.
+pub const INTERRUPTION_MS: u64 = 3_000;
+
 /// Milliseconds for which a voter must have more links than the leader to replace it. With the
 /// timeout of a probe, writes resume within 10 s.
 pub const LEADER_TRANSFER_MS: u64 = 2_000;
 
-/// Milliseconds after the return of a quorum in which nothing expires yet.
+/// Milliseconds after the return of a quorum in which nothing expires yet, at most.
 pub const RECONNECT_GRACE_MS: u64 = 15_000;
+
+/// The same, as a multiple of the time for which the node was isolated.
+pub const RECONNECT_GRACE_FACTOR: u64 = 10;
 
 /// Milliseconds in which an HTTP client that has left one node arrives from another. If that node's
 /// link has broken, the view stops being complete within this time.

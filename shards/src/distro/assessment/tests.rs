@@ -116,6 +116,45 @@ fn a_node_whose_core_links_fail_is_unready_only_while_a_complete_node_exists() {
 }
 
 #[test]
+fn an_unready_node_stays_unready_through_a_short_loss_of_all_contact() {
+    let mut cluster = Cluster::new(3);
+    cluster.failing = vec![(2, 1)];
+    cluster.run_for(2 * INCOMPLETE_UNREADY_MS);
+    for step in 0..20 {
+        match step {
+            0 => cluster.isolate(1),
+            2 => cluster.cut.clear(),
+            _ => {}
+        }
+        cluster.run_for(STEP_MS);
+        assert_eq!(cluster.ready(), [true, false, true], "step {step}");
+    }
+    cluster.isolate(1);
+    cluster.run_for(INTERRUPTION_MS + STEP_MS);
+    assert_eq!(cluster.ready(), [true; 3]);
+}
+
+#[test]
+fn a_moment_of_isolation_does_not_suspend_expiry_for_long() {
+    let mut cluster = Cluster::new(3);
+    cluster.isolate(1);
+    cluster.run_for(2 * STEP_MS);
+    cluster.cut.clear();
+    cluster.run_for((RECONNECT_GRACE_FACTOR - 1) * STEP_MS);
+    assert_eq!(cluster.nodes[1].visibility, Visibility::Isolated);
+    cluster.run_for(STEP_MS);
+    assert_eq!(cluster.nodes[1].visibility, Visibility::Complete);
+}
+
+#[test]
+fn all_nodes_exclude_one_that_receives_no_instances() {
+    let mut cluster = Cluster::new(3);
+    cluster.failing = vec![(1, 0), (2, 0)];
+    cluster.run_for(INCOMPLETE_UNREADY_MS);
+    assert_eq!(cluster.each(|node| node.excluded.clone()), [[0]; 3]);
+}
+
+#[test]
 fn the_leader_hands_over_whichever_of_its_links_is_broken() {
     for size in [3, 5] {
         let inbound = (1..size).map(|node| (node, 0)).collect();
