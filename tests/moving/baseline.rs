@@ -273,6 +273,77 @@ fn modes_limit_where_configs_are_written() {
 }
 
 #[test]
+fn a_rollback_reverts_the_old_servers_edits_or_fails() {
+    let (old, new) = (Server::start(), Server::start());
+    let once = |more: &[&str]| {
+        output(process::command(&old.address(), &new, &["--once", "--mode", "to-old"]).args(more))
+    };
+    publish(&new, "edited", "1");
+    publish(&new, "deleted", "1");
+    assert_eq!(once(&[]).1, 0);
+    publish(&old, "edited", "stray");
+    remove(&old, "deleted");
+    let (text, exit) = once(&[]);
+    assert!(exit == 1 && has(&old, "edited", "stray"), "{text}");
+    let (text, exit) = once(&["--conflict", "overwrite"]);
+    assert!(exit == 0 && has(&old, "edited", "1") && has(&old, "deleted", "1"), "{text}");
+    publish(&old, "own", "1");
+    let (text, exit) = once(&["--conflict", "overwrite"]);
+    assert!(exit == 1 && text.contains("not copied: config public G own"), "{text}");
+    assert!(has(&old, "own", "1"));
+}
+
+#[test]
+fn attributes_are_copied_and_never_erased() {
+    let (old, new) = (Server::start(), Server::start());
+    let name = [("dataId", "a"), ("groupName", "G")];
+    let tags = |server| data(server, "/v3/admin/cs/config", &name)["configTags"].clone();
+    let tag = |tags| {
+        let values = [("content", "1"), ("configTags", tags)];
+        post(&old, "/v3/admin/cs/config", &[name, values].concat());
+    };
+    publish(&old, "a", "1");
+    let mut bridge = Bridge::start(&old.address(), &new);
+    in_sync(&bridge, 1);
+    tag("first");
+    until("they are copied", || bridge.log().contains("update on the new server"));
+    in_sync(&bridge, 1);
+    assert_eq!(tags(&new), "first");
+
+    bridge.kill();
+    tag("second");
+    let (text, exit) = import(&old.address(), &new, &[]);
+    assert!(exit == 1 && text.contains("1 differ"), "{text}");
+    publish(&new, "a", "2");
+    bridge.start_again();
+    bridge.conflicts(1);
+    assert_eq!(tags(&old), "second");
+}
+
+#[test]
+fn a_baseline_without_attributes_is_completed() {
+    let (old, new) = (Server::start(), Server::start());
+    let state = new.home().join("given");
+    let once =
+        || output(process::command(&old.address(), &new, &["--once", "--state"]).arg(&state));
+    let publish_yaml = |content| {
+        let pairs = [("dataId", "a"), ("groupName", "G"), ("type", "yaml"), ("content", content)];
+        post(&old, "/v3/admin/cs/config", &pairs);
+    };
+    publish_yaml("a: 1");
+    assert_eq!(once().1, 0);
+    // Earlier releases wrote the digest of the content alone.
+    let file = state.join("baseline.v1.jsonl");
+    let mut records = std::fs::read_to_string(&file).expect("the baseline");
+    let at = records.find('+').expect("a digest with attributes");
+    records.replace_range(at..=at + 32, "");
+    std::fs::write(&file, records).expect("write the baseline");
+    publish_yaml("a: 2");
+    let (text, exit) = once();
+    assert!(exit == 0 && has(&new, "a", "a: 2"), "{text}");
+}
+
+#[test]
 fn a_shared_database_turns_config_copies_off() {
     // Two servers on one database list the same row ids, as do two new ones after the same writes.
     let (old, new) = (Server::start(), Server::start());

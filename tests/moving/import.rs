@@ -239,6 +239,28 @@ fn a_signal_or_a_kill_leaves_no_former_version_behind_for_good() {
 }
 
 #[test]
+fn a_permission_of_a_role_without_members_is_listed_and_grants_nothing() {
+    let (old, new) = (Server::start(), Server::start());
+    // The new server has its own role of one of these names.
+    for (server, user, role) in [(&old, "a", "former"), (&old, "b", "shop"), (&new, "c", "shop")] {
+        post(server, "/v3/auth/user", &[("username", user), ("password", "Only-for-this-test-1")]);
+        post(server, "/v3/auth/role", &[("username", user), ("role", role)]);
+    }
+    for (user, role) in [("a", "former"), ("b", "shop")] {
+        post(
+            &old,
+            "/v3/auth/permission",
+            &[("role", role), ("resource", "*:*:*"), ("action", "r")],
+        );
+        delete(&old, "/v3/auth/role", &[("username", user), ("role", role)]);
+    }
+    let (text, exit) = import(&old.address(), &new, &[]);
+    assert!(exit == 0 && text.contains("of former for *:*:*: it grants nothing"), "{text}");
+    let page = data(&new, "/v3/auth/permission/list", &[("pageNo", "1"), ("pageSize", "9")]);
+    assert_eq!(page["totalCount"], 0, "{page}");
+}
+
+#[test]
 fn a_second_import_finds_what_was_removed_on_the_old_server() {
     let (old, new) = (Server::start(), Server::start());
     let config = [("dataId", "a"), ("groupName", "G"), ("content", "withdrawn")];

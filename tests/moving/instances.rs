@@ -1,9 +1,10 @@
-//! Overrides, long metadata, namespaces that were never created, and persistent instances.
+//! Overrides, restarts, long metadata, namespaces that were never created, persistent instances.
 
 use crate::moving::process::{Address, Bridge};
-use crate::moving::support::{data, delete, get, import, post, put, until};
+use crate::moving::support::{data, delete, get, import, output, post, put, request, until};
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
+use std::process::Command;
 
 const INSTANCE: &str = "/v1/ns/instance";
 
@@ -27,20 +28,144 @@ fn is_copy(instance: &Value) -> bool {
     instance["metadata"]["nacre.bridge"].is_string()
 }
 
+fn state(server: &Server, port: u64) -> Value {
+    let found = instance(server, port);
+    json!([is_copy(&found), found["enabled"], found["weight"]])
+}
+
+fn persistent<'a>(port: &'a str, more: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
+    at(port, &[&[("ephemeral", "false")], more].concat())
+}
+
+/// Creates the service without a health check.
+fn create_unchecked(server: &Server) {
+    post(server, "/v1/ns/service", &[("serviceName", "s"), ("ephemeral", "false")]);
+    let cluster = [("serviceName", "s"), ("clusterName", "DEFAULT"), ("checkPort", "80")];
+    let check = [("useInstancePort4Check", "true"), ("healthChecker", r#"{"type":"NONE"}"#)];
+    put(server, "/v1/ns/cluster", &[&cluster[..], &check].concat());
+}
+
+fn in_sync(bridge: &Bridge, copies: usize) {
+    until("all is in sync", || {
+        let is_written = bridge.log().matches(": create on the").count() >= copies;
+        let status = bridge.status();
+        is_written && status["configs_differ"] == 0 && status["without_baseline"] == 0
+    });
+}
+
 #[test]
-fn offline_and_weight_outlast_the_move_of_a_client() {
+fn only_an_operators_values_outlast_the_move_of_a_client() {
     let (old, new) = (Server::start(), Server::start());
     post(&old, INSTANCE, &at("1", &[LONG_TTL]));
     put(&old, INSTANCE, &at("1", &[("enabled", "false"), ("weight", "5")]));
-    let bridge = Bridge::start(&Address::as_2_x(&old).text(), &new);
-    until("the copy is offline", || instance(&new, 1)["enabled"] == false);
+    // Two clients drain. An operator has set the weight of one, and nothing else.
+    for port in ["2", "3"] {
+        post(&old, INSTANCE, &at(port, &[LONG_TTL, ("enabled", "false"), ("weight", "2")]));
+    }
+    request(&old, "PATCH", INSTANCE).query(&at("3", &[("weight", "5")])).send_ok();
+    let bridge = Bridge::start(&old.address(), &new);
+    until("the copies are offline", || (1..=3).all(|it| instance(&new, it)["enabled"] == false));
     until("the bridge is done", || bridge.status()["instances_differ"] == 0);
-    post(&new, INSTANCE, &at("1", &[LONG_TTL]));
-    let moved = instance(&new, 1);
-    assert_eq!(
-        (is_copy(&moved), &moved["enabled"], &moved["weight"]),
-        (false, &json!(false), &json!(5.0))
-    );
+    for port in ["1", "2", "3"] {
+        post(&new, INSTANCE, &at(port, &[LONG_TTL]));
+    }
+    let expected = json!([[false, false, 5.0], [false, true, 1.0], [false, true, 5.0]]);
+    assert_eq!(json!([1, 2, 3].map(|port| state(&new, port))), expected);
+}
+
+#[test]
+fn an_override_on_nacos_follows_the_client_and_a_drain_does_not() {
+    let (old, new) = (Server::start(), Server::start());
+    post(&old, INSTANCE, &at("1", &[LONG_TTL]));
+    put(&old, INSTANCE, &at("1", &[("enabled", "false"), ("weight", "5")]));
+    post(&old, INSTANCE, &at("2", &[LONG_TTL, ("enabled", "false")]));
+    let _bridge = Bridge::start(&Address::as_2_x(&old).text(), &new);
+    until("the copies are offline", || (1..=2).all(|it| instance(&new, it)["enabled"] == false));
+    for port in ["2", "1"] {
+        post(&new, INSTANCE, &at(port, &[LONG_TTL]));
+        delete(&old, INSTANCE, &at(port, &[]));
+    }
+    until("the override follows", || state(&new, 1) == json!([false, false, 5.0]));
+    until("the other is served on both", || state(&old, 2) == json!([true, true, 1.0]));
+    assert_eq!(state(&new, 2), json!([false, true, 1.0]));
+}
+
+#[test]
+fn a_restarted_bridge_removes_the_copy_of_a_stopped_instance() {
+    let (old, new) = (Server::start(), Server::start());
+    for port in ["1", "2"] {
+        post(&new, INSTANCE, &at(port, &[LONG_TTL]));
+    }
+    let mut bridge = Bridge::start(&old.address(), &new);
+    until("both are copied", || is_copy(&instance(&old, 1)) && is_copy(&instance(&old, 2)));
+    bridge.kill();
+    delete(&new, INSTANCE, &at("2", &[]));
+    bridge.start_again();
+    // Without the bridge's removal it would be listed for 60 s.
+    let waited = until("the copy is gone", || instance(&old, 2).is_null());
+    assert!(waited.as_secs() < 45 && instance(&old, 1)["healthy"] == true, "{waited:?}");
+}
+
+#[test]
+fn a_persistent_instance_stays_where_its_client_has_moved() {
+    let (old, new) = (Server::start(), Server::start());
+    create_unchecked(&old);
+    for port in ["1", "2"] {
+        post(&old, INSTANCE, &persistent(port, &[]));
+    }
+    let bridge = Bridge::start(&old.address(), &new);
+    in_sync(&bridge, 2);
+    // Only the first client moves; the registration changes nothing that a list shows.
+    post(&new, INSTANCE, &persistent("1", &[]));
+    for port in ["1", "2"] {
+        delete(&old, INSTANCE, &persistent(port, &[]));
+    }
+    until("the other is deleted", || instance(&new, 2).is_null());
+    let conflict = bridge.conflicts(1).remove(0);
+    assert_eq!(conflict["reason"], "also registered or overridden on the new server");
+    assert_eq!(bridge.resolve(&["--keep", "new", "--all"]).1, 0);
+    assert!(instance(&old, 1).is_object() && instance(&new, 1).is_object());
+}
+
+#[test]
+fn a_restored_server_does_not_revive_a_retired_instance() {
+    let (old, mut new) = (Server::start(), Server::start());
+    create_unchecked(&old);
+    post(&old, INSTANCE, &persistent("1", &[]));
+    assert_eq!(import(&old.address(), &new, &[]).1, 0);
+    new.terminate();
+    let (data, snapshot) = (new.home().join("data"), new.home().join("snapshot"));
+    assert_eq!(output(Command::new("cp").arg("-a").arg(&data).arg(&snapshot)).1, 0);
+    new.start_again();
+    let bridge = Bridge::start(&old.address(), &new);
+    delete(&old, INSTANCE, &persistent("1", &[]));
+    until("it is retired", || bridge.log().contains("delete on the new server"));
+    in_sync(&bridge, 0);
+
+    new.kill();
+    std::fs::remove_dir_all(&data).and_then(|()| std::fs::rename(snapshot, data)).expect("restore");
+    new.start_again();
+    bridge.conflicts(1);
+    assert!(instance(&old, 1).is_null());
+}
+
+#[test]
+fn manual_health_and_overrides_are_copied_and_other_settings_are_listed() {
+    let (old, new) = (Server::start(), Server::start());
+    create_unchecked(&old);
+    for port in ["1", "2"] {
+        post(&old, INSTANCE, &persistent(port, &[]));
+    }
+    let bridge = Bridge::start(&old.address(), &new);
+    in_sync(&bridge, 2);
+    put(&old, "/v1/ns/health/instance", &at("1", &[("healthy", "false")]));
+    put(&old, INSTANCE, &persistent("2", &[("enabled", "false")]));
+    put(&old, "/v1/ns/service", &[("serviceName", "s"), ("protectThreshold", "0.5")]);
+    until("both are copied", || bridge.log().matches("update on the new server").count() == 2);
+    assert_eq!(instance(&new, 1)["healthy"], false);
+    post(&new, INSTANCE, &persistent("2", &[]));
+    assert_eq!(instance(&new, 2)["enabled"], false, "an override outlasts a registration");
+    until("the settings are listed", || bridge.status()["unsynced_count"] == 1);
 }
 
 #[test]
@@ -99,7 +224,7 @@ fn a_namespace_that_was_never_created_is_bridged() {
 #[test]
 fn persistent_instances_go_both_ways() {
     let (old, new) = (Server::start(), Server::start());
-    let persistent = |port| at(port, &[("ephemeral", "false")]);
+    let persistent = |port| persistent(port, &[]);
     post(&old, INSTANCE, &persistent("1"));
     post(&old, INSTANCE, &persistent("9"));
     let address = Address::as_2_x(&old).text();
