@@ -491,6 +491,7 @@ impl Api {
         }
     }
 
+    /// The endpoints that `call` does not handle itself.
     async fn call_rarer(&self, endpoint: Endpoint, input: &Input<'_>) -> Result<Reply, Refused> {
         match endpoint {
             Endpoint::Health(probe, shape) => Ok(node::health(&self.facts, probe, shape)),
@@ -557,7 +558,6 @@ impl Api {
             Endpoint::OpenApi => Ok(describe::answer(self)),
             Endpoint::Ai(operation) => Ok(extension::call(self, operation, input).await),
             Endpoint::Off(why) => Err(off(why)),
-            // `call` handles these itself.
             Endpoint::InstanceList | Endpoint::HostList | Endpoint::InstanceBeat => Err(strange()),
             Endpoint::Config(_) => Err(strange()),
         }

@@ -17,7 +17,9 @@ pub(super) fn read(api: &Api, input: &Input<'_>) -> Outcome {
     };
     let row = |it: &Arc<Override>| {
         let Override { ip, port, cluster, weight, enabled, .. } = &**it;
-        json!({"ip": ip, "port": port, "clusterName": cluster, "weight": weight, "enabled": enabled})
+        json!({
+            "ip": ip, "port": port, "clusterName": cluster, "weight": weight, "enabled": enabled,
+        })
     };
     let entry = api.tables.services().get(&key);
     let overrides = entry.iter().flat_map(|entry| &entry.overrides);

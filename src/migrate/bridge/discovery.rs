@@ -21,7 +21,7 @@ pub struct PersistentInstances {
     pub digests: HashMap<Item, [Option<Md5>; 2]>,
     /// By server.
     pub unhealthy: [HashSet<Item>; 2],
-    /// Changes whenever that server restarts; `None` while it is unreachable.
+    /// Changes whenever that server restarts; `None` while it is unreachable or loads its data.
     pub incarnations: [Option<u64>; 2],
 }
 

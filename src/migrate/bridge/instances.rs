@@ -26,6 +26,10 @@ const HELD_MS: u64 = 120_000;
 /// restarted a moment ago. It gets no heartbeats meanwhile, so it is unhealthy after 30 s in all.
 const ADOPTED_MS: u64 = 15_000;
 
+/// Nacos reports that it is up before it has applied its Raft log. For this long, a persistent
+/// instance that appears or disappears there may come from that log.
+const REPLAY_MS: u64 = 30_000;
+
 /// How long the instances of a server that does not answer are kept on the other one.
 pub const KEPT_MS: u64 = 600_000;
 
@@ -206,7 +210,7 @@ impl<'a> Instances<'a> {
         }
         let (changes, refused) = self.settle(&lists, &[0, 1], now_ms);
         let (persistent, unsynced) =
-            (Arc::new(self.persistent(&lists)), self.edited(&lists, now_ms));
+            (Arc::new(self.persistent(&lists, now_ms)), self.edited(&lists, now_ms));
         Round { changes, refused, persistent, unsynced, ..self.counts() }
     }
 
@@ -268,8 +272,12 @@ impl<'a> Instances<'a> {
         }
     }
 
-    fn persistent(&self, lists: &Lists) -> PersistentInstances {
-        let incarnation = |end: &End<'_>| end.down_since_ms.is_none().then_some(end.since_ms);
+    fn persistent(&self, lists: &Lists, now_ms: u64) -> PersistentInstances {
+        let incarnation = |end: &End<'_>| {
+            let may_replay = end.has_been_down && !end.side.is_nacre();
+            let is_replaying = may_replay && now_ms < end.since_ms + REPLAY_MS;
+            (end.down_since_ms.is_none() && !is_replaying).then_some(end.since_ms)
+        };
         let incarnations = self.ends.each_ref().map(incarnation);
         let mut found = PersistentInstances { incarnations, ..PersistentInstances::default() };
         for at in [0, 1] {
