@@ -30,6 +30,7 @@ mod access;
 mod accounts;
 mod ai;
 mod backup;
+mod batch;
 mod configs;
 mod encryption;
 mod failures;
@@ -47,6 +48,7 @@ use access::*;
 use accounts::*;
 use ai::*;
 use backup::*;
+use batch::*;
 use configs::*;
 use encryption::*;
 use failures::*;
@@ -58,6 +60,7 @@ use starts::*;
 
 on_both! {
     a_publish_is_written_as_nacos_writes_it
+    a_batch_is_one_transaction
     changes_of_others_arrive_within_a_second
     nodes_see_each_other_through_the_database
     ai_resources_are_written_on_nodes_that_lag

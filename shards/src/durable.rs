@@ -6,6 +6,8 @@
 
 pub mod admission;
 pub mod answer;
+pub mod baseline;
+pub mod batch;
 pub mod capacity;
 pub mod command;
 mod configs;
@@ -55,11 +57,13 @@ pub enum Table {
     Cluster = 11,
     /// Holders and waiters of locks, and the counter of fencing tokens.
     Lock = 12,
+    /// The content that each source last applied to a config.
+    Baseline = 13,
 }
 
 impl Table {
     /// All tables, in the order of their numbers.
-    pub const ALL: [Table; 12] = [
+    pub const ALL: [Table; 13] = [
         Table::Config,
         Table::Gray,
         Table::History,
@@ -72,6 +76,7 @@ impl Table {
         Table::HistoryRow,
         Table::Cluster,
         Table::Lock,
+        Table::Baseline,
     ];
 
     /// The only table that is not loaded into memory; queries read it from disk.

@@ -163,6 +163,19 @@ pub const SCAN_SLOTS_PER_TURN: u32 = 256;
 /// Bytes of the address list of a beta publish, the size of Nacos' column. Longer ones are refused.
 pub const GRAY_EXPRESSION_BYTES_MAX: usize = 65_535;
 
+/// Items of an atomic batch, which the Raft core applies in one turn. More are rejected with 413.
+pub const BATCH_ITEMS_MAX: usize = 1_000;
+
+/// Bytes of an encoded batch: the largest Raft command. More are rejected with 413.
+pub const BATCH_BYTES_MAX: usize = 12 << 20;
+
+/// Bytes of the name of a source of configs. Longer ones are rejected.
+pub const SOURCE_BYTES_MAX: usize = 512;
+
+/// Sources with a baseline for one config; another replaces the oldest that is not the owner.
+/// Applying a batch depends on it, so a change needs a new cluster version.
+pub const BASELINES_PER_CONFIG_MAX: usize = 8;
+
 /// Metrics queries in progress on one core; each waits for clients. Beyond it: answered with 503.
 pub const CLIENT_QUERIES_MAX: usize = 16;
 

@@ -238,18 +238,18 @@ pub fn record_in_advance() {
 #[derive(Debug)]
 pub struct Submission {
     request: Rc<Request>,
-    /// `None` once it is recorded.
-    change: Option<Change>,
+    /// Empty once they are recorded.
+    changes: Vec<Change>,
 }
 
 impl Submission {
     /// `None` if the audit log is disabled or the command is housekeeping. A command without a
     /// request is the server's own.
     pub fn new(request: Option<Rc<Request>>, command: &[u8]) -> Option<Self> {
-        let change = is_on().then(|| Change::from_command(command))??;
+        let changes = is_on().then(|| Change::from_command(command)).filter(|it| !it.is_empty())?;
         let request = request.unwrap_or_else(|| Request::from_component("internal"));
         request.needs_record.set(false);
-        Some(Self { request, change: Some(change) })
+        Some(Self { request, changes })
     }
 
     /// Records the store's decision.
@@ -271,7 +271,7 @@ impl Submission {
     }
 
     fn record(&mut self, outcome: &Outcome<'_>) {
-        if let Some(change) = self.change.take() {
+        for change in self.changes.drain(..) {
             self.request.record(&change, outcome);
         }
     }

@@ -2,6 +2,7 @@
 //! `shards` decide, and what changes is written.
 
 mod accounts;
+mod batch;
 mod configs;
 mod legacy_grays;
 
@@ -22,15 +23,15 @@ pub struct Done {
     pub answer: Answer,
     /// The changed rows of the small tables.
     pub rows: Vec<StoredRow>,
-    /// The command's config as it is now, even if the command was rejected.
-    pub entry: Option<Entry>,
+    /// The command's configs as they are now, even if the command was rejected.
+    pub entries: Vec<Entry>,
     /// Numbers of the rows of history that were written.
     pub history: Vec<u64>,
 }
 
 impl Done {
     fn new(answer: Answer, rows: Vec<StoredRow>) -> Self {
-        Self { answer, rows, entry: None, history: Vec::new() }
+        Self { answer, rows, entries: Vec::new(), history: Vec::new() }
     }
 }
 
@@ -98,6 +99,7 @@ fn change(
         Command::Publish(_) | Command::Remove(_) => {
             configs::change(session, scratch, tenants, command)
         }
+        Command::Batch(batch) => batch::change(session, scratch, tenants, batch),
         Command::CreateNamespace(draft) | Command::UpdateNamespace(draft) => {
             change_namespace(session, scratch, command, draft.id)
         }

@@ -347,7 +347,7 @@ impl Follower {
     pub fn wrote(
         &mut self,
         mut rows: Vec<StoredRow>,
-        entry: Option<Entry>,
+        entries: &[Entry],
         history: &[u64],
     ) -> Vec<StoredRow> {
         self.tail.seen.extend(history);
@@ -358,7 +358,7 @@ impl Follower {
                 None => {}
             }
         }
-        rows.extend(entry.map(|entry| self.observe(&entry)));
+        rows.extend(entries.iter().map(|entry| self.observe(entry)));
         rows
     }
 

@@ -60,6 +60,7 @@ pub fn answer(
             StateReply::Row(read_all(rows, tenants, true).pop().map(Box::new))
         }
         StateQuery::Namespaces
+        | StateQuery::Baselines { .. }
         | StateQuery::Capacity { .. }
         | StateQuery::ReadIndex
         | StateQuery::SyncConfigs(_) => {

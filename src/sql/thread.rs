@@ -484,7 +484,7 @@ impl Worker {
             let session = &mut *connection.session;
             let failure = match change::run(session, &mut self.scratch, self.tenants, command) {
                 Ok(done) => {
-                    let rows = self.follower.wrote(done.rows, done.entry, &done.history);
+                    let rows = self.follower.wrote(done.rows, &done.entries, &done.history);
                     if !rows.is_empty() {
                         self.outlet.put(Report::Rows(rows));
                     }

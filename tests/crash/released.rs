@@ -97,6 +97,17 @@ fn a_store_with_comments_is_loaded() {
     shows(&server, history, &["\"totalCount\":3"]);
 }
 
+/// One batch is in the checkpoint, and one only in the log.
+#[test]
+fn a_store_with_baselines_is_loaded() {
+    let home = unpacked("cluster-version-4");
+    tool(&home, &["verify"]);
+    let server = Server::start_in(home, &["-D", "nacre.store.reserve-bytes=0"], &[]);
+    let sources = [r#""source":"checkpoint""#, r#""source":"log""#];
+    shows(&server, "/nacos/v3/console/cs/config/baselines", &sources);
+    shows(&server, "/nacos/v1/cs/configs?group=g&dataId=d", &["from log"]);
+}
+
 /// Whoever subscribes before the clients have registered again is told the instances they had.
 #[test]
 fn instances_of_the_last_run_are_shown_after_a_start() {

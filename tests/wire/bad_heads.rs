@@ -96,8 +96,14 @@ fn takes_content(row: &Route, method: &str) -> bool {
     if let Endpoint::Ai(operation) = row.endpoint {
         return operation.body_bytes_max >= LARGE_BYTES;
     }
-    let paths =
-        ["/cs/configs", "/cs/config", "/cs/config/gray", "/cs/config/import", "/nacre/review"];
+    let paths = [
+        "/cs/configs",
+        "/cs/config",
+        "/cs/config/batch",
+        "/cs/config/gray",
+        "/cs/config/import",
+        "/nacre/review",
+    ];
     let is_config = paths.iter().any(|path| row.path.ends_with(path));
     method == "POST" && is_config
 }

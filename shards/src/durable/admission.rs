@@ -6,13 +6,15 @@ use crate::budget::usage::Amount;
 use crate::codec::Reader;
 use crate::config::table::Tables;
 use crate::durable::answer::{Answer, Uncommitted};
+use crate::durable::baseline;
+use crate::durable::batch::{Batch, Operation};
 use crate::durable::capacity::{self, Counts};
 use crate::durable::command::{Command, Publish, Remove};
 use crate::durable::footprint::{self, OBJECT_BYTES};
 use crate::durable::identity::change::Change as IdentityChange;
 use crate::durable::naming::{Change, EditDraft, InstanceRefs, Named};
 use crate::durable::services;
-use crate::key::ServiceKey;
+use crate::key::{ConfigName, ServiceKey};
 use crate::naming::host::Host;
 use crate::naming::replicated::{self, Cluster};
 use nacre_proto::json;
@@ -80,8 +82,14 @@ impl Admission {
             }
             Impact::Namespace { namespace, growth, replaced_bytes } => {
                 let pending = self.by_namespace.get(namespace).copied().unwrap_or_default();
-                if let Command::Publish(publish) = &command {
-                    self.check_capacity(tables, publish, growth, pending).map_err(Ok)?;
+                match &command {
+                    Command::Publish(publish) => {
+                        self.check_capacity(tables, publish, growth, pending).map_err(Ok)?;
+                    }
+                    Command::Batch(batch) => {
+                        self.check_batch_capacity(tables, batch, growth, pending).map_err(Ok)?;
+                    }
+                    _ => {}
                 }
                 budget.check_growth(namespace, growth, (pending, pending_bytes)).map_err(reject)?;
                 temporary_bytes += replaced_bytes as u64 * REPLACED_COPIES;
@@ -142,12 +150,50 @@ impl Admission {
         });
         capacity::check(&tables.capacities(), publish, counts)
     }
+
+    /// Checks the last config that a batch adds as a single publish after all others.
+    fn check_batch_capacity(
+        &self,
+        tables: &Tables,
+        batch: &Batch<'_>,
+        growth: Amount,
+        pending: Amount,
+    ) -> Result<(), Answer> {
+        let last = batch.items().filter_map(|item| match item.operation {
+            Operation::Publish(publish) if tables.get(publish.name).is_none() => Some(publish),
+            _ => None,
+        });
+        let Some(publish) = last.last().filter(|_| growth.configs > 0) else { return Ok(()) };
+        let others = growth.configs - 1;
+        let used = tables.budget().usage().of(batch.namespace) + pending;
+        let counts = Counts {
+            total: tables.entries() + (self.total.configs + others) as usize,
+            of_namespace: (used.configs + others) as usize,
+        };
+        capacity::check(&tables.capacities(), &publish, Some(counts))
+    }
+}
+
+/// Checks an encoded batch against what readers see, without proposing it.
+///
+/// # Errors
+/// The outcome that it would have.
+pub fn dry_run(tables: &Tables, encoded: &[u8]) -> Result<(), Result<Answer, Uncommitted>> {
+    Admission::default().admit(tables, encoded)?;
+    let Ok(Command::Batch(batch)) = Command::decode(encoded) else {
+        return Err(Ok(super::kind::unhandled()));
+    };
+    let current = |name: ConfigName<'_>| Some(tables.get(name)?.formal.as_ref()?.md5);
+    let of_namespace = tables.budget().usage().of(batch.namespace).configs.max(0) as usize;
+    let counts = Counts { total: tables.configs(), of_namespace };
+    batch.check(&current, &tables.capacities(), counts).map_err(Ok)
 }
 
 fn impact<'a>(tables: &Tables, command: &Command<'a>) -> Impact<'a> {
     match command {
         Command::Publish(publish) => publish_impact(tables, publish),
         Command::Remove(remove) => remove_impact(tables, remove),
+        Command::Batch(batch) => batch_impact(tables, batch),
         Command::Naming(change) => naming_impact(tables, change),
         Command::Lock(change) if change.may_grow() => Impact::Global,
         Command::CreateNamespace(_)
@@ -193,6 +239,41 @@ fn remove_impact<'a>(tables: &Tables, remove: &Remove<'a>) -> Impact<'a> {
     });
     let (namespace, replaced_bytes) = (remove.name.namespace, largest.unwrap_or(0));
     Impact::Namespace { namespace, growth: Amount::default(), replaced_bytes }
+}
+
+/// The net effect, so that a batch may replace configs in a namespace that is at its quota.
+fn batch_impact<'a>(tables: &Tables, batch: &Batch<'a>) -> Impact<'a> {
+    let (mut total, mut replaced) = (Amount::default(), 0);
+    for item in batch.items() {
+        // Baselines are not in the tables. One is assumed to exist for a config that is updated.
+        let adds_baseline = match item.operation {
+            Operation::Publish(publish) => {
+                if let Impact::Namespace { growth, replaced_bytes, .. } =
+                    publish_impact(tables, &publish)
+                {
+                    (total, replaced) = (total + growth, replaced + replaced_bytes);
+                }
+                item.base.is_none()
+            }
+            Operation::Remove(remove) => {
+                let Some(entry) = tables.get(remove.name) else { continue };
+                let freed = match entry.grays.is_empty() {
+                    true => footprint::config(&entry),
+                    false => entry.formal.iter().map(footprint::variant).sum(),
+                };
+                (total, replaced) = (total - freed, replaced + freed.stored_bytes as usize);
+                if !batch.source.is_empty() {
+                    total = total - baseline::footprint(remove.name, batch.source);
+                }
+                false
+            }
+            Operation::Keep { .. } => item.base.is_some(),
+        };
+        if adds_baseline && !batch.source.is_empty() {
+            total = total + baseline::footprint(item.name(), batch.source);
+        }
+    }
+    Impact::Namespace { namespace: batch.namespace, growth: total, replaced_bytes: replaced }
 }
 
 fn naming_impact<'a>(tables: &Tables, change: &Change<'a>) -> Impact<'a> {

@@ -9,6 +9,7 @@ use crate::config::details::Details;
 use crate::config::gray::Rule;
 use crate::config::md5::Md5;
 use crate::config::rules::Limits;
+use crate::durable::batch::Batch;
 use crate::durable::identity::change::Change;
 use crate::durable::locks::change::Change as LockChange;
 use crate::durable::naming;
@@ -29,6 +30,7 @@ pub(super) mod opcode {
     pub const SET_CAPACITY: u8 = 7;
     /// The fields of [`PUBLISH`], then the comment.
     pub const PUBLISH_WITH_COMMENT: u8 = 8;
+    pub const BATCH: u8 = 9;
     pub const IDENTITY: u8 = 16;
     pub const NAMING: u8 = 17;
     pub const SET_SWITCH: u8 = 32;
@@ -49,6 +51,7 @@ const OVERHEAD_BYTES: usize = 256;
 pub enum Command<'a> {
     Publish(Publish<'a>),
     Remove(Remove<'a>),
+    Batch(Batch<'a>),
     CreateNamespace(NamespaceDraft<'a>),
     /// Sets the name and description of an existing namespace.
     UpdateNamespace(NamespaceDraft<'a>),
@@ -140,6 +143,7 @@ impl<'a> Command<'a> {
             Command::Publish(publish) if publish.comment.is_empty() => opcode::PUBLISH,
             Command::Publish(_) => opcode::PUBLISH_WITH_COMMENT,
             Command::Remove(_) => opcode::REMOVE,
+            Command::Batch(_) => opcode::BATCH,
             Command::CreateNamespace(_) => opcode::CREATE_NAMESPACE,
             Command::UpdateNamespace(_) => opcode::UPDATE_NAMESPACE,
             Command::DeleteNamespace { .. } => opcode::DELETE_NAMESPACE,
@@ -178,6 +182,7 @@ impl<'a> Command<'a> {
         match self {
             Command::Publish(publish) => publish.write(&mut writer),
             Command::Remove(remove) => remove.write(&mut writer),
+            Command::Batch(batch) => batch.write(&mut writer),
             Command::CreateNamespace(draft) | Command::UpdateNamespace(draft) => {
                 draft.write(&mut writer);
             }
@@ -197,6 +202,22 @@ impl<'a> Command<'a> {
         writer.finish().into()
     }
 
+    /// Decodes a command inside a batch. It cannot be a batch, which bounds the recursion.
+    pub(super) fn decode_unnested(bytes: &'a [u8]) -> Result<Self, DecodeError> {
+        match bytes {
+            [_, opcode::BATCH, ..] => Err("a batch inside a batch"),
+            _ => Self::decode(bytes),
+        }
+    }
+
+    /// The single commands that this one consists of: the writes of a batch, or itself.
+    pub fn flatten(self) -> Vec<Self> {
+        match self {
+            Command::Batch(batch) => batch.commands().collect(),
+            single => vec![single],
+        }
+    }
+
     /// Decodes the bytes from [`Command::encode`].
     pub fn decode(bytes: &'a [u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
@@ -212,6 +233,7 @@ impl<'a> Command<'a> {
                 Command::Publish(Publish { comment: reader.text()?, ..publish })
             }
             opcode::REMOVE => Command::Remove(Remove::read(reader)?),
+            opcode::BATCH => Command::Batch(Batch::read(reader)?),
             opcode::CREATE_NAMESPACE => Command::CreateNamespace(NamespaceDraft::read(reader)?),
             opcode::UPDATE_NAMESPACE => Command::UpdateNamespace(NamespaceDraft::read(reader)?),
             opcode::DELETE_NAMESPACE => Command::DeleteNamespace { id: reader.text()? },

@@ -1,4 +1,4 @@
-//! The resource kind of configs: their gray variants, history and capacity limits.
+//! The resource kind of configs: their gray variants, history, baselines and capacity limits.
 
 mod apply;
 #[cfg(any(test, feature = "sim"))]
@@ -10,6 +10,7 @@ use crate::codec::DecodeError;
 use crate::config::entry::{self, Entry};
 use crate::config::table::{Tables, TablesWriter};
 use crate::durable::answer::Answer;
+use crate::durable::baseline::Baselines;
 use crate::durable::capacity::Capacities;
 use crate::durable::command::{Command, Publish, opcode};
 use crate::durable::history::{History, Weight};
@@ -99,6 +100,7 @@ pub(super) struct Configs {
     pub entries: TablesWriter,
     pub census: ConfigCounts,
     pub history: History,
+    pub baselines: Baselines,
     pub capacities: Capacities,
     /// Whether readers see the current `capacities`.
     pub capacities_published: bool,
@@ -111,12 +113,19 @@ pub(super) struct Configs {
 }
 
 impl ResourceKind for Configs {
-    const TABLES: &[Table] =
-        &[Table::Config, Table::Gray, Table::History, Table::Capacity, Table::HistoryRow];
+    const TABLES: &[Table] = &[
+        Table::Config,
+        Table::Gray,
+        Table::History,
+        Table::Capacity,
+        Table::HistoryRow,
+        Table::Baseline,
+    ];
     const OPCODES: &[u8] = &[
         opcode::PUBLISH,
         opcode::PUBLISH_WITH_COMMENT,
         opcode::REMOVE,
+        opcode::BATCH,
         opcode::SWEEP_HISTORY,
         opcode::SET_CAPACITY,
     ];
@@ -127,6 +136,7 @@ impl ResourceKind for Configs {
         match command {
             Command::Publish(publish) if !publish.comment.is_empty() => version::COMMENTS,
             Command::Publish(Publish { gray: Some(gray), .. }) => gray.rule.kind.cluster_version(),
+            Command::Batch(_) => version::BATCHES,
             _ => Self::MIN_VERSION,
         }
     }
@@ -135,6 +145,7 @@ impl ResourceKind for Configs {
         match command {
             Command::Publish(publish) => self.publish_config(publish, cx),
             Command::Remove(remove) => self.remove(remove, cx),
+            Command::Batch(batch) => self.apply_batch(batch, cx),
             Command::SweepHistory { before_ms } => {
                 self.history.sweep(*before_ms, &mut cx.records);
                 cx.done()
@@ -193,6 +204,7 @@ impl ResourceKind for Configs {
                 self.capacities.load(key, value)?;
                 self.capacities_published = false;
             }
+            Table::Baseline => self.baselines.load(key, value, cx)?,
             // The contents of history rows are not kept in memory.
             _ => {}
         }
@@ -217,6 +229,7 @@ impl ResourceKind for Configs {
         self.entries.clear();
         self.census = ConfigCounts::default();
         self.history.clear();
+        self.baselines = Baselines::default();
         (self.capacities, self.capacities_published) = (Capacities::default(), false);
         self.touched.clear();
         self.unsorted.clear();
@@ -239,9 +252,10 @@ impl ResourceKind for Configs {
     fn dump(&self, tables: &Tables) -> String {
         let history =
             (self.history.numbers_of(&ConfigKey::from_valid(examples::NAME)), self.history.bytes());
+        let baselines = self.baselines.in_namespace(examples::NAME.namespace);
         format!(
             "{:?}",
-            (tables.get(examples::NAME), tables.configs(), tables.capacities(), history)
+            (tables.get(examples::NAME), tables.configs(), tables.capacities(), history, baselines)
         )
     }
 }

@@ -6,6 +6,7 @@ use crate::config::details::Packed;
 use crate::config::entry::Entry;
 use crate::config::gray::{Rule, RuleKind};
 use crate::config::md5::Md5;
+use crate::durable::baseline::{NamespaceBaselines, Unsupported};
 use crate::durable::capacity::Capacity;
 use crate::durable::command::Scope;
 use crate::durable::history::{ContentLocation, Operation};
@@ -43,6 +44,9 @@ pub enum StateQuery {
         id: u64,
     },
     Namespaces,
+    Baselines {
+        namespace: Box<str>,
+    },
     /// Responds once the tables contain every write that was committed before the query.
     ReadIndex,
     /// Like [`StateQuery::ReadIndex`] for configs, which may be in an external database. Only the
@@ -66,6 +70,7 @@ pub enum StateReply {
     /// By id, `public` first. Each with its number of formal configs.
     Namespaces(Vec<(Box<str>, Namespace, usize)>),
     Capacity(Option<Capacity>),
+    Baselines(Result<Arc<NamespaceBaselines>, Unsupported>),
     /// The response to [`StateQuery::ReadIndex`] and [`StateQuery::SyncConfigs`].
     Current,
     /// The rows cannot be read now.
@@ -232,6 +237,10 @@ impl State {
             }
             StateQuery::Namespaces => {
                 Lookup::StateReply(StateReply::Namespaces(self.all_namespaces()))
+            }
+            StateQuery::Baselines { namespace } => {
+                let baselines = self.kinds.configs.baselines.in_namespace(namespace);
+                Lookup::StateReply(StateReply::Baselines(Ok(baselines)))
             }
             StateQuery::Capacity { scope, id } => {
                 Lookup::StateReply(StateReply::Capacity(self.capacities().get(*scope, id).copied()))

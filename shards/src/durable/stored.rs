@@ -207,12 +207,13 @@ impl Scratch {
         for row in rows {
             self.0.take_row(row);
         }
-        if let Command::Publish(publish) = command {
-            self.0.kinds.configs.census.set(
-                publish.name.namespace,
-                counted.total,
-                counted.of_namespace,
-            );
+        let namespace = match command {
+            Command::Publish(publish) => Some(publish.name.namespace),
+            Command::Batch(batch) => Some(batch.namespace),
+            _ => None,
+        };
+        if let Some(namespace) = namespace {
+            self.0.kinds.configs.census.set(namespace, counted.total, counted.of_namespace);
         }
         let mut records = Vec::new();
         let answer = self.0.apply(0, &command.encode(), &mut records);
@@ -308,6 +309,7 @@ impl Scratch {
         configs.removals.clear();
         configs.census = Default::default();
         configs.history.clear();
+        configs.baselines = Default::default();
         configs.capacities = Default::default();
         kinds.namespaces = Default::default();
         kinds.identity = Identity::default();

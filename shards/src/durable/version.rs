@@ -17,10 +17,13 @@ use bytes::Bytes;
 pub const INITIAL: u16 = 1;
 
 /// The highest cluster version that this binary supports.
-pub const SUPPORTED: u16 = 3;
+pub const SUPPORTED: u16 = 4;
 
 /// The first cluster version with comments on publishes.
 pub const COMMENTS: u16 = 3;
+
+/// The first cluster version with atomic batches and baselines.
+pub const BATCHES: u16 = 4;
 
 /// The key of the record in [`Table::Cluster`].
 const KEY: &[u8] = b"version";

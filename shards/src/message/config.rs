@@ -2,6 +2,7 @@
 
 use crate::durable::command::{Scope, Sizes};
 use crate::key::{ConfigKey, ConfigName, Core};
+use crate::message::answer::Refused;
 use crate::message::waiter::Purpose;
 use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
 
@@ -14,6 +15,11 @@ pub enum Call {
     },
     Remove {
         request: Box<ConfigRemoveRequest<'static>>,
+        by: By,
+    },
+    /// An atomic batch. A dry run that passes is answered with `Answer::Done`.
+    Batch {
+        batch: Box<BatchRequest>,
         by: By,
     },
     /// Publishes a named gray release.
@@ -55,6 +61,54 @@ pub enum Call {
         core: Core,
         query: ClientQuery,
     },
+}
+
+/// An atomic batch, not validated yet.
+#[derive(Debug, Clone, PartialEq)]
+pub struct BatchRequest {
+    /// Never blank.
+    pub namespace: String,
+    /// The source whose baselines are recorded. Empty: none.
+    pub source: String,
+    /// Checks the batch, but does not propose it.
+    pub dry_run: bool,
+    pub items: Vec<BatchItem>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct BatchItem {
+    pub action: BatchAction,
+    /// The MD5 that the config must have. Empty: it must not exist.
+    pub base_md5: String,
+    /// Has no `cas_md5`. Actions other than a publish use only its name.
+    pub request: ConfigPublishRequest<'static>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BatchAction {
+    Publish,
+    Delete,
+    /// Changes only the source's baseline.
+    Keep,
+    /// Like `Keep`, and makes the source the config's owner.
+    Claim,
+}
+
+impl BatchItem {
+    /// The name as sent.
+    pub fn name(&self) -> ConfigName<'_> {
+        let ConfigPublishRequest { data_id, group, tenant, .. } = &self.request;
+        let [data_id, group, namespace] =
+            [data_id, group, tenant].map(|part| part.as_deref().unwrap_or_default());
+        ConfigName { data_id, group, namespace }
+    }
+
+    /// Adds the item's name to an error.
+    pub fn annotate(&self, refused: Refused) -> Refused {
+        let ConfigName { data_id, group, .. } = self.name();
+        let text = format!("{group:.128}/{data_id:.256}: {}", refused.text);
+        Refused::new(refused.reason, refused.code, text)
+    }
 }
 
 /// The name and the rule of a gray release, not validated yet.

@@ -5,6 +5,7 @@
 //! go to the shard.
 
 pub mod archive;
+mod batch;
 mod capacity;
 mod compare;
 mod find;
@@ -62,6 +63,10 @@ pub enum Op {
     Metadata,
     Remove,
     RemoveIds,
+    /// Several conditional publishes and deletions, all or none.
+    Batch,
+    /// What each source last applied.
+    Baselines,
     Beta,
     StopBeta,
     /// A named gray release.
@@ -109,7 +114,10 @@ pub enum Op {
 impl Op {
     /// Whether the request body contains config contents.
     pub fn has_content(self) -> bool {
-        matches!(self, Op::Post | Op::Publish | Op::PublishGray | Op::Import | Op::Review)
+        matches!(
+            self,
+            Op::Post | Op::Publish | Op::PublishGray | Op::Import | Op::Review | Op::Batch
+        )
     }
 }
 
@@ -161,6 +169,8 @@ fn reads_configs(op: Op) -> bool {
         | Op::Import
         | Op::Metadata
         | Op::RemoveIds
+        | Op::Batch
+        | Op::Baselines
         | Op::History
         | Op::HistoryList
         | Op::HistoryRow
@@ -227,6 +237,8 @@ async fn answered_rarer(api: &Api, op: Op, input: &Input<'_>) -> Answered {
         Op::Metadata => write::metadata(api, input).await,
         Op::Remove => write::remove(api, input).await,
         Op::RemoveIds => search::remove_ids(api, input).await,
+        Op::Batch => batch::apply(api, input).await,
+        Op::Baselines => batch::baselines(api, input).await,
         Op::Beta => gray::beta(api, input),
         Op::StopBeta => gray::stop_beta(api, input).await,
         Op::Gray => gray::query(api, input),

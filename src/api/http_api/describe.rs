@@ -250,6 +250,8 @@ fn of_config(op: config::Op, version: Version) -> Words {
         Op::History => (name, "search nid pageNo:i pageSize:i"),
         Op::HistoryList => (name, PAGES),
         Op::Recent => ("namespaceId opType pageSize:i", ""),
+        Op::Batch => ("{} namespaceId source dryRun:b", ""),
+        Op::Baselines => ("namespaceId groupName", ""),
         Op::Review => (name, "&content! &before type baseMd5"),
         Op::Find => ("text! namespaceId contents:b from pageSize:i", ""),
         Op::Compare => ("namespaceId with! groupName from pageSize:i", ""),

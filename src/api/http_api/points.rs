@@ -43,7 +43,7 @@ fn point(endpoint: Endpoint) -> Option<Point> {
 fn of_config(op: Op) -> Option<Point> {
     Some(match op {
         Op::Get | Op::Content | Op::ClientQuery | Op::Detail => Point::ConfigQuery,
-        Op::Post | Op::Publish | Op::PublishGray => Point::ConfigPublish,
+        Op::Post | Op::Publish | Op::PublishGray | Op::Batch => Point::ConfigPublish,
         Op::Delete | Op::Remove | Op::RemoveGray => Point::ConfigRemove,
         Op::Poll => Point::ConfigListen,
         _ => return None,

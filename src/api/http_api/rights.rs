@@ -80,9 +80,9 @@ pub(super) async fn reach(api: &Api, route: &Route, input: &Input<'_>) -> Result
             const OTHERS: [&str; 6] = ["import", "clone", "delType", "export", "exportV2", "ids"];
             OTHERS.iter().any(|name| input.get(name).is_some())
         }
-        Endpoint::Config(Op::Content | Op::ClientQuery | Op::Publish | Op::Remove | Op::Poll) => {
-            false
-        }
+        Endpoint::Config(
+            Op::Content | Op::ClientQuery | Op::Publish | Op::Remove | Op::Poll | Op::Batch,
+        ) => false,
         Endpoint::Config(_)
         | Endpoint::ConsoleApi(_)
         | Endpoint::Client(_)
@@ -162,6 +162,9 @@ fn need(route: &Route, method: &Method) -> Need {
         | Endpoint::Ops(ops::Op::Announcement | ops::Op::Guide) => return Need::Nothing,
         // The handler checks the right for each config of the poll.
         Endpoint::Config(Op::Poll) => return Need::Login(Scope::Clients),
+        // The handler checks the permission for each item.
+        Endpoint::Config(Op::Batch) if is_of_console(route) => return Need::Login(Scope::Console),
+        Endpoint::Config(Op::Batch) => return Need::Login(Scope::Admin),
         // The handler shows only what may be read.
         Endpoint::Config(Op::Find) => return Need::Login(Scope::Console),
         // Changing one's own password; the handler checks the user name.

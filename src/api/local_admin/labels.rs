@@ -24,6 +24,7 @@ pub fn table(name: &str) -> &str {
         "history" => "history entry",
         "historyrow" => "history content",
         "capacity" => "quota",
+        "baseline" => "config baseline",
         "instance" => "persistent instance",
         "metadata" => "service metadata record",
         "identity" => "user or permission record",

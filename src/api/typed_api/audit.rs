@@ -13,7 +13,7 @@ use std::rc::Rc;
 /// The audited request of a call; `None` if there is nothing to record.
 pub(super) fn request(op: Op, peer: IpAddr) -> Option<Rc<Request>> {
     let is_durable = match op {
-        Op::Publish | Op::Remove => true,
+        Op::Publish | Op::Remove | Op::Batch => true,
         Op::Register | Op::Deregister | Op::Renew | Op::Hold => false,
         Op::AcquireLock | Op::RenewLock | Op::ReleaseLock => false,
         Op::GetLock => return None,

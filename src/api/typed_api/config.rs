@@ -5,16 +5,19 @@ use super::contents::plain_content;
 use super::refusal::Refusal;
 use super::updates::send_latest;
 use super::{Outcome, given, read};
+use nacre_node::audit;
 use nacre_node::jobs::Tenant;
 use nacre_node::reactor::task_calls::{Client, Encoded};
+use nacre_node::telemetry::counter::Counter;
 use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
 use nacre_proto::standard::Message;
 use nacre_proto::text::Pairs;
 use nacre_proto::typed::config::{
-    GetConfigRequest, GetConfigResponse, Key, PublishConfigRequest, PublishConfigResponse,
-    RemoveConfigRequest, WatchConfigRequest, WatchConfigResponse,
+    BatchWriteConfigsRequest, BatchWriteConfigsResponse, ConfigWrite, GetConfigRequest,
+    GetConfigResponse, Key, PublishConfigRequest, PublishConfigResponse, RemoveConfigRequest,
+    WatchConfigRequest, WatchConfigResponse,
 };
-use nacre_proto::typed::put_field_prefix;
+use nacre_proto::typed::{WriteCount, put_field_prefix};
 use nacre_shards::auth::Action;
 use nacre_shards::auth::resource::of_config;
 use nacre_shards::config::md5::Md5;
@@ -22,9 +25,9 @@ use nacre_shards::durable::answer::Answer as Decision;
 use nacre_shards::key::{ConfigKey, ConfigName, DEFAULT_GROUP, PUBLIC};
 use nacre_shards::limits::POLL_MS_MAX;
 use nacre_shards::message;
-use nacre_shards::message::answer::{Answer, Refused};
+use nacre_shards::message::answer::{Answer, Reason, Refused};
 use nacre_shards::message::call::Call;
-use nacre_shards::message::config::{By, Poll, PollItem};
+use nacre_shards::message::config::{BatchAction, BatchItem, BatchRequest, By, Poll, PollItem};
 use nacre_shards::message::waiter::Purpose;
 use nacre_shards::validate;
 use nacre_shards::validate::read::{Found, ReadParams};
@@ -132,6 +135,62 @@ pub async fn remove(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     let call = message::config::Call::Remove { request: Box::new(request), by };
     decided(caller.api.ask(Call::Config(call)).await?)?;
     Ok(Vec::new())
+}
+
+pub async fn batch(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+    let api = caller.api;
+    let rejected = |refused: Refused| match refused.reason {
+        Reason::TooLarge => {
+            api.metrics.inc(Counter::LimitConfigBatch);
+            Refusal::invalid("writes", refused.text)
+        }
+        _ => refused.into(),
+    };
+    // Counts the writes without allocating them.
+    validate::batch::count(super::read_flat::<WriteCount>(message)?.writes.len())
+        .map_err(rejected)?;
+    let BatchWriteConfigsRequest { writes, validate_only } = super::read_flat(message)?;
+    let (mut items, mut first) = (Vec::new(), None);
+    for write in writes {
+        let key = named(write.key.clone())?;
+        let by = caller.author(&key).await?;
+        let (namespace, _) = first.get_or_insert((key.name().namespace.to_owned(), by));
+        if namespace != key.name().namespace {
+            return Err(Refusal::invalid("writes", "all keys must have the same namespace"));
+        }
+        items.push(batch_item(write, key.name()));
+    }
+    let (namespace, by) = given("writes", first)?;
+    let operation = if validate_only { "config.batch.check" } else { "config.batch" };
+    audit::describe(operation, format!("namespace/{namespace}"), format!("items={}", items.len()));
+    let tenant = Tenant::new(&by.user, &namespace);
+    let mut batch =
+        BatchRequest { namespace, source: String::new(), dry_run: validate_only, items };
+    tenant.scope(pin!(api.plugins.prepare_batch(&api.tables, &mut batch))).await?;
+    let md5 = |item: &BatchItem| item.request.content.as_deref().map(|it| hex(Md5::of(it)));
+    let md5s = batch.items.iter().map(|item| md5(item).unwrap_or_default()).collect();
+    let call = message::config::Call::Batch { batch: Box::new(batch), by };
+    match api.shard_client.ask(Call::Config(call)).await {
+        Answer::Done => {}
+        Answer::Refused(refused) => return Err(rejected(refused)),
+        answer => decided(answer)?,
+    }
+    Ok(BatchWriteConfigsResponse { md5s }.encode_to_vec())
+}
+
+fn batch_item(write: ConfigWrite, name: ConfigName<'_>) -> BatchItem {
+    let members = [("type", write.r#type), ("comment", write.comment)];
+    let members = members.into_iter().filter(|(_, value)| !value.is_empty());
+    let request = ConfigPublishRequest {
+        data_id: Some(name.data_id.to_owned().into()),
+        group: Some(name.group.to_owned().into()),
+        tenant: Some(name.namespace.to_owned().into()),
+        content: (!write.remove).then(|| write.content.into()),
+        cas_md5: None,
+        addition: Pairs(members.map(|(key, value)| (key.into(), value.into())).collect()),
+    };
+    let action = if write.remove { BatchAction::Delete } else { BatchAction::Publish };
+    BatchItem { action, base_md5: write.base_md5, request }
 }
 
 /// About the size of a response with this content.

@@ -24,13 +24,19 @@ pub struct Change {
 }
 
 impl Change {
-    /// `None` for housekeeping, which changes nothing that a user has written.
-    pub fn from_command(command: &[u8]) -> Option<Self> {
-        let (operation, object, detail) = match Command::decode(command) {
-            Ok(command) => describe(command)?,
-            Err(error) => ("invalid", String::new(), error.to_owned()),
+    /// None for housekeeping, which changes nothing that a user has written. A batch has one of its
+    /// own, and one for each write.
+    pub fn from_command(command: &[u8]) -> Vec<Self> {
+        let all = match Command::decode(command) {
+            Ok(command @ Command::Batch(batch)) => {
+                [command].into_iter().chain(batch.commands()).filter_map(describe).collect()
+            }
+            Ok(command) => Vec::from_iter(describe(command)),
+            Err(error) => vec![("invalid", String::new(), error.to_owned())],
         };
-        Some(Self { operation, object, detail })
+        all.into_iter()
+            .map(|(operation, object, detail)| Self { operation, object, detail })
+            .collect()
     }
 }
 
@@ -54,6 +60,10 @@ fn describe(command: Command<'_>) -> Option<Description> {
             "" => ("config.delete", config(remove.name), String::new()),
             gray => ("config.gray.delete", config(remove.name), format!("gray={gray}")),
         },
+        Command::Batch(batch) => {
+            let detail = format!("items={} source={}", batch.items().count(), batch.source);
+            ("config.batch", format!("namespace/{}", batch.namespace), detail)
+        }
         Command::CreateNamespace(draft) => namespace("namespace.create", draft.id),
         Command::UpdateNamespace(draft) => namespace("namespace.update", draft.id),
         Command::DeleteNamespace { id } => namespace("namespace.delete", id),

@@ -10,6 +10,7 @@ use nacre_shards::config::gray::{BETA, TAG_PREFIX};
 use nacre_shards::config::table::Tables;
 use nacre_shards::key::{ConfigName, PUBLIC};
 use nacre_shards::message::answer::Refused;
+use nacre_shards::message::config::{BatchAction, BatchRequest};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,6 +38,31 @@ impl Plugins {
         }
         if self.encryption {
             encrypt(tables, request);
+        }
+        Ok(())
+    }
+
+    /// [`Plugins::prepare`] for each publish of a batch. As for a single write, the base of an
+    /// encrypted config may be the MD5 of its plain text.
+    ///
+    /// # Errors
+    /// The first content that does not have the format of its type.
+    pub async fn prepare_batch(
+        &self,
+        tables: &Tables,
+        batch: &mut BatchRequest,
+    ) -> Result<(), Refused> {
+        for item in &mut batch.items {
+            let entry = entry(tables, &item.request).filter(|_| self.encryption);
+            if let Some(stored) = entry.and_then(|it| encryption::stored_md5(&it, &item.base_md5)) {
+                item.base_md5 = stored;
+            }
+            if item.action == BatchAction::Publish {
+                let prepared = self.prepare(tables, &mut item.request).await;
+                prepared.map_err(|refused| item.annotate(refused))?;
+                // Small contents are checked on this core, which has other clients.
+                futures_lite::future::yield_now().await;
+            }
         }
         Ok(())
     }

@@ -20,6 +20,7 @@ use nacre_shards::durable::Record;
 use nacre_shards::durable::admission::Admission;
 use nacre_shards::durable::answer::Answer as Decision;
 use nacre_shards::durable::answer::{self, Uncommitted};
+use nacre_shards::durable::baseline::Unsupported;
 use nacre_shards::durable::command::Command;
 use nacre_shards::durable::locks::{self, Locks};
 use nacre_shards::durable::question::{Lookup, StateQuery, StateReply};
@@ -406,8 +407,7 @@ impl Durable {
         if version <= self.cluster_version() {
             return group.propose(command, |outcome| respond(outcome.map_err(SubmitError::Group)));
         }
-        let roster = group.roster();
-        if version > group.max_version() || roster.voters.is_empty() || !roster.peers.is_empty() {
+        if !can_raise_version(&group, version) {
             return respond(Err(SubmitError::Uncommitted(Uncommitted::ClusterVersion)));
         }
         // The only member raises the version when a command first needs it.
@@ -442,6 +442,9 @@ impl Durable {
             })
             .detach();
         }
+        if let (StateQuery::Baselines { .. }, Some(reason)) = (&question, self.lacks_baselines()) {
+            return answer(Answer::StateReply(Box::new(StateReply::Baselines(Err(reason)))));
+        }
         if let Some(database) = self.database() {
             return database
                 .look(&question, move |reply| answer(Answer::StateReply(Box::new(reply))));
@@ -468,6 +471,16 @@ impl Durable {
         .detach();
     }
 
+    fn lacks_baselines(&self) -> Option<Unsupported> {
+        if self.database().is_some() {
+            return Some(Unsupported::Database);
+        }
+        // Until the log is replayed, the cluster version may be outdated.
+        let group = self.group()?;
+        (self.cluster_version() < version::BATCHES && !can_raise_version(&group, version::BATCHES))
+            .then_some(Unsupported::ClusterVersion)
+    }
+
     /// Queues a message for the shard.
     pub(super) fn send(&self, message: Message<'static>) {
         self.outbox.put(message);
@@ -487,6 +500,12 @@ impl Durable {
     pub fn is_idle(&self) -> bool {
         self.outbox.messages.borrow().is_empty()
     }
+}
+
+/// Whether this node is the only member, and may raise the cluster version to `version`.
+fn can_raise_version(group: &Group<Replica>, version: u16) -> bool {
+    let roster = group.roster();
+    version <= group.max_version() && !roster.voters.is_empty() && roster.peers.is_empty()
 }
 
 /// Tells the webhook of a write, unless it certainly was not written.

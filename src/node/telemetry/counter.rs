@@ -92,6 +92,7 @@ entries! {
         LimitSearches ["limit" = "searches"],
         LimitExports ["limit" = "exports"],
         LimitImports ["limit" = "imports"],
+        LimitConfigBatch ["limit" = "config_batch"],
         LimitXdsServices ["limit" = "xds_services"],
         LimitSubscribedServices ["limit" = "subscribed_services"],
         LimitDeltaLog ["limit" = "delta_log"],

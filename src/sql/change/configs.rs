@@ -57,7 +57,7 @@ pub fn change(
     let mut done = Done::new(verdict.answer, Vec::new());
     let Some(StoredRow::Config { formal, grays, .. }) = verdict.rows.first() else {
         // A client whose CAS failed must be able to read the current content immediately.
-        return Ok(Done { entry: Some(there), ..done });
+        return Ok(Done { entries: vec![there], ..done });
     };
     writer.remember(&verdict.history, &there)?;
     match command {
@@ -78,10 +78,14 @@ pub fn change(
     }
     done.history = writer.history;
     // Readers get the rows as the database has stored them, with its ids and times.
-    Ok(Done { entry: Some(Entry::read(session, tenants, &key, false)?), ..done })
+    Ok(Done { entries: vec![Entry::read(session, tenants, &key, false)?], ..done })
 }
 
-fn count(session: &mut dyn Session, tenants: Tenants, namespace: &str) -> Result<Counted, Failure> {
+pub fn count(
+    session: &mut dyn Session,
+    tenants: Tenants,
+    namespace: &str,
+) -> Result<Counted, Failure> {
     let mut rows = session.read(sql::CONFIG_COUNTS, &[namespace.into()])?;
     let Some(row) = rows.first_mut() else { return Ok(Counted::default()) };
     let [all, own, empty] = [row.number(), row.number(), row.number()].map(|n| n as usize);

@@ -112,6 +112,10 @@ impl Node {
                     &config::PublishConfigRequest { key, content, ..Default::default() },
                 );
             }
+            "BatchWriteConfigs" => {
+                let writes = vec![config::ConfigWrite { key, remove: true, ..Default::default() }];
+                send(&mut call, &config::BatchWriteConfigsRequest { writes, validate_only: false });
+            }
             "GetConfig" | "RemoveConfig" | "WatchConfig" => {
                 send(&mut call, &config::GetConfigRequest { key });
             }

@@ -6,6 +6,7 @@ use crate::config::entry::{Draft, Entry, Gray, Variant};
 use crate::config::gray::TAG_PREFIX;
 use crate::config::rules::Limits;
 use crate::durable::answer::Answer;
+use crate::durable::batch::{self, Batch};
 use crate::durable::capacity::{self, Counts};
 use crate::durable::command::{GrayDraft, Publish, Remove};
 use crate::durable::configs::{Author, Configs, Removal, Touched};
@@ -44,6 +45,32 @@ impl Configs {
         match &publish.gray {
             None => self.publish_formal(publish, there, by, cx),
             Some(gray) => self.publish_gray(publish, gray, there, by, cx),
+        }
+        cx.done()
+    }
+
+    /// Checks everything first, so that no write can fail.
+    pub(super) fn apply_batch(&mut self, batch: &Batch<'_>, cx: &mut Context) -> Answer {
+        let current = |name: ConfigName<'_>| Some(self.entries.get(name)?.formal.as_ref()?.md5);
+        let counts =
+            Counts { total: self.census.total, of_namespace: self.census.of(batch.namespace) };
+        if let Err(refused) = batch.check(&current, &self.capacities, counts) {
+            return refused;
+        }
+        for item in batch.items() {
+            let (answer, md5, claims) = match item.operation {
+                batch::Operation::Publish(mut publish) => {
+                    // A quota may be exceeded until a later item has deleted its config.
+                    publish.limits.quotas = None;
+                    (self.publish_config(&publish, cx), Some(publish.md5), true)
+                }
+                batch::Operation::Remove(remove) => (self.remove(&remove, cx), None, true),
+                batch::Operation::Keep { claims, .. } => (cx.done(), item.base, claims),
+            };
+            debug_assert!(matches!(answer, Answer::Done { .. }), "{answer:?}");
+            if !batch.source.is_empty() {
+                self.baselines.record(item.name(), batch.source, md5, claims, cx);
+            }
         }
         cx.done()
     }

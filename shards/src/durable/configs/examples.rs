@@ -4,6 +4,7 @@ use crate::config::details::Details;
 use crate::config::gray::{Rule, RuleKind};
 use crate::config::md5::Md5;
 use crate::config::rules::Limits;
+use crate::durable::batch::Builder;
 use crate::durable::command::{CapacityDraft, Command, GrayDraft, Publish, Remove, Scope, Sizes};
 use crate::key::ConfigName;
 use bytes::Bytes;
@@ -40,5 +41,8 @@ pub fn commands() -> Vec<Bytes> {
         publish(7, NAME, Some(GrayDraft { name: "named", rule: labels }), "labelled"),
         Command::Publish(Publish { comment: "why", ..draft(8, NAME, None, "third") }),
     ];
-    commands.iter().map(Command::encode).collect()
+    let mut batch = Builder::default();
+    batch.write(Some(Md5::of("third")), &publish(9, NAME, None, "fourth").encode());
+    batch.keep(None, name, false);
+    commands.iter().map(Command::encode).chain([batch.finish(NAME.namespace, "source")]).collect()
 }

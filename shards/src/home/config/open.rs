@@ -2,6 +2,7 @@
 //! listeners of this core.
 
 use crate::config::md5::md5_of;
+use crate::durable::admission;
 use crate::durable::command::{CapacityDraft, Command, GrayDraft, NamespaceDraft};
 use crate::home::HomeState;
 use crate::home::config::notify::Listener;
@@ -12,7 +13,7 @@ use crate::home::turn::Turn;
 use crate::key::{Core, Owner};
 use crate::message::CoreRequest;
 use crate::message::answer::{Answer, Refused};
-use crate::message::config::{By, Call, ListenerFilter};
+use crate::message::config::{BatchAction, BatchRequest, By, Call, ListenerFilter};
 use crate::message::waiter::{Purpose, Waiter};
 use crate::response::config::group_key;
 use crate::validate;
@@ -30,6 +31,7 @@ impl HomeState {
     ) -> Result<(), Refused> {
         match call {
             Call::Publish { request, by } => self.publish_for(ticket, &request, None, &by, turn),
+            Call::Batch { batch, by } => self.batch_for(ticket, &batch, &by, turn),
             Call::PublishGray { request, gray, by } => {
                 self.publish_for(ticket, &request, Some(validate::gray::draft(&gray)?), &by, turn)
             }
@@ -91,6 +93,32 @@ impl HomeState {
         let (tables, rules) = (&self.config_tables, &self.settings.config);
         let command = validate::config::publish(request, gray, tables, rules, asker)?;
         self.counters.configs.publishes += 1;
+        self.propose_for(by.purpose, ticket, command, turn)
+    }
+
+    fn batch_for(
+        &mut self,
+        ticket: u32,
+        batch: &BatchRequest,
+        by: &By,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), Refused> {
+        let caller = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
+        let (tables, rules) = (&self.config_tables, &self.settings.config);
+        validate::read::serving(tables)?;
+        let command = validate::batch::command(batch, tables, rules, caller)?;
+        if batch.dry_run {
+            let outcome = admission::dry_run(tables, &command);
+            turn.answer(ticket, outcome.map_or_else(Answer::Proposed, |()| Answer::Done));
+            return Ok(());
+        }
+        for item in &batch.items {
+            match item.action {
+                BatchAction::Publish => self.counters.configs.publishes += 1,
+                BatchAction::Delete => self.counters.configs.removes += 1,
+                BatchAction::Keep | BatchAction::Claim => {}
+            }
+        }
         self.propose_for(by.purpose, ticket, command, turn)
     }
 

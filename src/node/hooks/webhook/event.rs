@@ -42,14 +42,24 @@ struct ConfigChange<'a> {
     source: [&'a str; 2],
 }
 
-/// `None` if the command does not change a config.
-pub fn of(write: &Write<'_>, settings: &Settings) -> Option<Event> {
-    let command = Command::decode(write.command).ok()?;
+/// One event for each config that the command changes.
+pub fn of(write: &Write<'_>, settings: &Settings) -> Vec<Event> {
+    let commands = Command::decode(write.command).map(Command::flatten).unwrap_or_default();
+    let later = (0..commands.len() as u64).rev();
+    commands.into_iter().zip(later).filter_map(|it| single(it, write, settings)).collect()
+}
+
+/// `later`: the number of writes after this one in its batch.
+fn single(
+    (command, later): (Command<'_>, u64),
+    write: &Write<'_>,
+    settings: &Settings,
+) -> Option<Event> {
     let is_removal = matches!(command, Command::Remove(_));
     let change = config_change(&command)?;
     let name = change.name?;
     let (done, why, revision) = match write.outcome {
-        Ok(Decision::Done { revision }) => (true, None, Some(*revision)),
+        Ok(Decision::Done { revision }) => (true, None, Some(revision.saturating_sub(later))),
         Ok(Decision::Refused(refused)) => (false, Some(reason(refused.code, &refused.text)), None),
         Ok(Decision::Lock(_)) => return None,
         Err(why) => (false, Some(why.to_owned()), None),

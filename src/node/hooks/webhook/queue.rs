@@ -63,9 +63,9 @@ impl Queue {
         })
     }
 
-    /// Adds the event of a write, if it changes a config.
+    /// Adds an event for each config that a write changes.
     pub fn note(&self, write: &Write<'_>) {
-        if let Some(event) = event::of(write, &self.settings) {
+        for event in event::of(write, &self.settings) {
             self.put(event);
         }
     }

@@ -37,7 +37,7 @@ fn publish(content: &str) -> Vec<u8> {
 
 fn told(command: &[u8], purpose: Purpose, format: Format, outcome: &Decision) -> Value {
     let write = Write { command, purpose, outcome: Ok(outcome) };
-    let event = of(&write, &settings(format)).expect("a change of a config");
+    let event = of(&write, &settings(format)).pop().expect("a change of a config");
     assert!(!event.body.contains('\n'), "one line");
     serde_json::from_str(&event.body).unwrap()
 }
@@ -93,11 +93,26 @@ fn a_removal_as_a_cloud_event() {
 }
 
 #[test]
+fn a_batch_has_an_event_for_each_write() {
+    let name = ConfigName { data_id: "kept", ..NAME };
+    let mut batch = nacre_shards::durable::batch::Builder::default();
+    batch.write(None, &publish("1"));
+    batch.keep(None, name, false);
+    batch.write(None, &publish("2"));
+    let (command, done) = (batch.finish(NAME.namespace, ""), Decision::Done { revision: 7 });
+    let write = Write { command: &command, purpose: Purpose::Open, outcome: Ok(&done) };
+    let events = of(&write, &settings(Format::CloudEvents));
+    let bodies = events.iter().map(|it| serde_json::from_str::<Value>(&it.body).unwrap());
+    let sequences: Vec<_> = bodies.map(|body| body["sequence"].clone()).collect();
+    assert_eq!(sequences, ["00000000000000000006", "00000000000000000007"]);
+}
+
+#[test]
 fn other_commands_are_no_events() {
     let command = Command::DeleteNamespace { id: "dev" }.encode();
     let done = Decision::Done { revision: 1 };
     let write = Write { command: &command, purpose: Purpose::Open, outcome: Ok(&done) };
-    assert_eq!(of(&write, &settings(Format::Nacos)), None);
+    assert_eq!(of(&write, &settings(Format::Nacos)), []);
 }
 
 #[test]

@@ -1,0 +1,198 @@
+//! The atomic batch: publishes and deletions of formal configs in one namespace, each conditional
+//! on its base. All of them are applied, or none.
+//!
+//! An item embeds the command of a single write, so history, audit records and webhook events are
+//! produced by the same code.
+
+use crate::codec::{DecodeError, Reader, Writer};
+use crate::config::capacity::Capacities;
+use crate::config::md5::Md5;
+use crate::durable::answer::Answer;
+use crate::durable::capacity::{self, Counts};
+use crate::durable::command::{self, Command, Publish, Remove};
+use crate::key::ConfigName;
+use bytes::Bytes;
+use nacre_proto::code::Code;
+use std::collections::BTreeSet;
+
+/// Conflicting configs that one error message names.
+const CONFLICTS_LISTED_MAX: usize = 3;
+
+/// The first byte of an encoded [`Operation`].
+const WRITE: u8 = 1;
+const KEEP: u8 = 2;
+const CLAIM: u8 = 3;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Batch<'a> {
+    pub namespace: &'a str,
+    /// The source whose [baselines](super::baseline) the batch records. Empty: none.
+    pub source: &'a str,
+    /// Encoded items, which [`Batch::read`] has validated.
+    items: &'a [u8],
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Item<'a> {
+    /// The MD5 that the formal config must have. `None`: it must not exist.
+    pub base: Option<Md5>,
+    pub operation: Operation<'a>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[allow(clippy::large_enum_variant, reason = "it lives on the stack, and is stored encoded")]
+pub enum Operation<'a> {
+    Publish(Publish<'a>),
+    Remove(Remove<'a>),
+    /// Leaves the config unchanged, and records the base as the source's baseline. With `claims`,
+    /// the source also becomes the config's owner.
+    Keep {
+        name: ConfigName<'a>,
+        claims: bool,
+    },
+}
+
+impl<'a> Item<'a> {
+    pub fn name(&self) -> ConfigName<'a> {
+        match self.operation {
+            Operation::Publish(Publish { name, .. })
+            | Operation::Remove(Remove { name, .. })
+            | Operation::Keep { name, .. } => name,
+        }
+    }
+
+    /// The equivalent single write; `None` if the item does not change its config.
+    pub fn command(&self) -> Option<Command<'a>> {
+        match self.operation {
+            Operation::Publish(publish) => Some(Command::Publish(publish)),
+            Operation::Remove(remove) => self.base.map(|_| Command::Remove(remove)),
+            Operation::Keep { .. } => None,
+        }
+    }
+
+    fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
+        let base = match reader.u8()? {
+            0 => None,
+            1 => Some(Md5(reader.array()?)),
+            _ => return Err("an invalid flag for the base of a batch item"),
+        };
+        let operation = match reader.u8()? {
+            WRITE => match Command::decode_unnested(reader.bytes()?)? {
+                Command::Publish(it) if it.gray.is_none() && it.cas_md5.is_empty() => {
+                    Operation::Publish(it)
+                }
+                Command::Remove(it) if it.gray.is_empty() => Operation::Remove(it),
+                _ => return Err("a batch item is not a write of a formal config"),
+            },
+            kind @ (KEEP | CLAIM) => {
+                Operation::Keep { name: command::read_name(reader)?, claims: kind == CLAIM }
+            }
+            _ => return Err("unknown type of batch item"),
+        };
+        Ok(Self { base, operation })
+    }
+}
+
+impl<'a> Batch<'a> {
+    pub fn items(&self) -> impl Iterator<Item = Item<'a>> + use<'a> {
+        let mut reader = Reader::new(self.items);
+        std::iter::from_fn(move || Item::read(&mut reader).ok())
+    }
+
+    /// The single writes that the batch consists of. Each increments the revision by one.
+    pub fn commands(&self) -> impl Iterator<Item = Command<'a>> + use<'a> {
+        self.items().filter_map(|item| item.command())
+    }
+
+    /// Checks every base, and Nacos' capacity limits for the state after the batch. `current`
+    /// returns the MD5 of a formal config, and `counts` are those before the batch.
+    pub(super) fn check(
+        &self,
+        current: &dyn Fn(ConfigName<'_>) -> Option<Md5>,
+        capacities: &Capacities,
+        counts: Counts,
+    ) -> Result<(), Answer> {
+        let label = |name: ConfigName<'_>| format!("{}/{}", name.group, name.data_id);
+        let (mut names, mut conflicts, mut deleted) = (BTreeSet::new(), Vec::new(), 0);
+        for item in self.items() {
+            if !names.insert(item.name()) {
+                let text = format!("{} occurs twice in the batch", label(item.name()));
+                return Err(Answer::refused(Code::ParameterValidateError, text));
+            }
+            if current(item.name()) != item.base {
+                conflicts.push(item.name());
+            }
+            deleted += usize::from(matches!(item.command(), Some(Command::Remove(_))));
+        }
+        if !conflicts.is_empty() {
+            let listed = conflicts.iter().take(CONFLICTS_LISTED_MAX).map(|name| label(*name));
+            let text = format!(
+                "nothing was changed: the base differs for {} of {} configs: {}",
+                conflicts.len(),
+                names.len(),
+                listed.collect::<Vec<_>>().join(", ")
+            );
+            return Err(Answer::refused(Code::ResourceConflict, text));
+        }
+        let mut created = 0;
+        for item in self.items() {
+            let Operation::Publish(publish) = &item.operation else { continue };
+            let counts = item.base.is_none().then(|| Counts {
+                total: (counts.total + created).saturating_sub(deleted),
+                of_namespace: (counts.of_namespace + created).saturating_sub(deleted),
+            });
+            capacity::check(capacities, publish, counts)?;
+            created += usize::from(item.base.is_none());
+        }
+        Ok(())
+    }
+
+    pub(super) fn write(&self, writer: &mut Writer) {
+        writer.text(self.namespace);
+        writer.text(self.source);
+        writer.bytes(self.items);
+    }
+
+    pub(super) fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
+        let (namespace, source, items) = (reader.text()?, reader.text()?, reader.bytes()?);
+        let mut reader = Reader::new(items);
+        while !reader.rest().is_empty() {
+            if Item::read(&mut reader)?.name().namespace != namespace {
+                return Err("a batch item belongs to another namespace");
+            }
+        }
+        Ok(Self { namespace, source, items })
+    }
+}
+
+/// Encodes a batch.
+#[derive(Debug, Default)]
+pub struct Builder(Writer);
+
+impl Builder {
+    /// Adds the encoded command of a single publish or deletion.
+    pub fn write(&mut self, base: Option<Md5>, command: &[u8]) {
+        self.begin(base, WRITE);
+        self.0.bytes(command);
+    }
+
+    /// Adds an [`Operation::Keep`].
+    pub fn keep(&mut self, base: Option<Md5>, name: ConfigName<'_>, claims: bool) {
+        self.begin(base, if claims { CLAIM } else { KEEP });
+        command::write_name(name, &mut self.0);
+    }
+
+    fn begin(&mut self, base: Option<Md5>, kind: u8) {
+        self.0.u8(base.is_some().into());
+        self.0.raw(base.as_ref().map_or(&[], |md5| &md5.0));
+        self.0.u8(kind);
+    }
+
+    /// The command for the log.
+    pub fn finish(self, namespace: &str, source: &str) -> Bytes {
+        Command::Batch(Batch { namespace, source, items: &self.0.finish() }).encode()
+    }
+}
+
+#[cfg(test)]
+mod tests;

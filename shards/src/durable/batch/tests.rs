@@ -1,0 +1,162 @@
+use super::*;
+use crate::config::details::Details;
+use crate::config::rules::{Limits, Quotas};
+use crate::durable::admission;
+use crate::durable::question::{Lookup, StateQuery, StateReply};
+use crate::durable::state::State;
+use crate::durable::{Record, Table};
+use crate::limits::BASELINES_PER_CONFIG_MAX;
+use std::sync::Arc;
+
+const LIMITS: Limits = Limits {
+    grays_max: 1,
+    history_entries_max: 9,
+    history_bytes_max: 9_999,
+    quotas: Some(Quotas { cluster: 9, namespace: 3, content_bytes: 4 }),
+};
+
+fn name(data_id: &str) -> ConfigName<'_> {
+    ConfigName { data_id, group: "g", namespace: "n" }
+}
+
+/// An empty content deletes.
+fn single(data_id: &str, content: &str) -> Bytes {
+    let (at_ms, limits, name) = (1, LIMITS, name(data_id));
+    if content.is_empty() {
+        let remove = Remove { at_ms, limits, name, gray: "", source_user: "", source_ip: "" };
+        return Command::Remove(remove).encode();
+    }
+    let (md5, details, gray) = (Md5::of(content), Details::default(), None);
+    let publish =
+        Publish { at_ms, limits, name, gray, cas_md5: "", md5, details, content, comment: "" };
+    Command::Publish(publish).encode()
+}
+
+/// Each item is a data ID, the base's content, and the new content or `keep`.
+fn batch(source: &str, items: &[[&str; 3]]) -> Bytes {
+    let mut builder = Builder::default();
+    for [data_id, base, content] in items {
+        let base = (!base.is_empty()).then(|| Md5::of(base));
+        match *content {
+            "keep" => builder.keep(base, name(data_id), false),
+            _ => builder.write(base, &single(data_id, content)),
+        }
+    }
+    builder.finish("n", source)
+}
+
+fn apply(state: &mut State, command: &[u8]) -> Result<Vec<Record>, Code> {
+    let mut records = Vec::new();
+    let answer = state.apply(1, command, &mut records);
+    let changes = state.settle();
+    let Answer::Refused(refused) = answer else { return Ok(records) };
+    assert!(records.is_empty() && changes.is_empty(), "{refused:?}");
+    Err(refused.code)
+}
+
+fn baselines(state: &State) -> Vec<(String, Md5, bool)> {
+    let query = StateQuery::Baselines { namespace: "n".into() };
+    let Lookup::StateReply(StateReply::Baselines(Ok(all))) = state.look(&query) else { panic!() };
+    let all = all.values().flat_map(|all| all.iter());
+    all.map(|it| (it.source.to_string(), it.md5, it.is_owner)).collect()
+}
+
+#[test]
+fn a_batch_has_the_effect_of_its_single_writes() {
+    let [mut batched, mut singly] = [(); 2].map(|()| State::new(Arc::default()));
+    let rounds = [
+        [["a", "", "1"], ["b", "", "1"], ["c", "", ""]],
+        [["a", "1", "2"], ["b", "1", ""], ["c", "", "3"]],
+    ];
+    let without_revision = |mut records: Vec<Record>| {
+        records.retain(|record| record.table != Table::Global);
+        records
+    };
+    for items in rounds {
+        let records = apply(&mut batched, &batch("", &items)).unwrap();
+        let each = items.iter().flat_map(|it| apply(&mut singly, &single(it[0], it[2])).unwrap());
+        assert_eq!(without_revision(records), without_revision(each.collect()));
+    }
+    assert_eq!((batched.revision(), baselines(&batched)), (5, vec![]));
+}
+
+#[test]
+fn one_failed_check_rejects_the_whole_batch() {
+    let mut state = State::new(Arc::default());
+    apply(&mut state, &batch("s", &[["a", "", "1"], ["b", "", "1"]])).unwrap();
+    for (item, code) in [
+        (["b", "0", "2"], Code::ResourceConflict),
+        (["b", "", "2"], Code::ResourceConflict),
+        (["b", "0", ""], Code::ResourceConflict),
+        (["b", "0", "keep"], Code::ResourceConflict),
+        (["absent", "1", "2"], Code::ResourceConflict),
+        (["b", "1", "too long"], Code::ContentTooLarge),
+        (["d", "", "1"], Code::TenantQuotaReached),
+        (["c", "", "2"], Code::ParameterValidateError),
+    ] {
+        let command = batch("s", &[["a", "1", "2"], ["c", "", "1"], item]);
+        let Err(Ok(Answer::Refused(predicted))) = admission::dry_run(state.tables(), &command)
+        else {
+            panic!("the dry run accepts {item:?}")
+        };
+        assert_eq!((apply(&mut state, &command), predicted.code), (Err(code), code), "{item:?}");
+    }
+    // The quota applies to the state after the batch.
+    let command = batch("s", &[["c", "", "1"], ["d", "", "1"], ["a", "1", ""]]);
+    assert_eq!(admission::dry_run(state.tables(), &command), Ok(()));
+    apply(&mut state, &command).unwrap();
+    assert_eq!(state.configs_of("n"), 3);
+}
+
+#[test]
+fn baselines_outlive_other_writes_and_are_limited() {
+    let mut state = State::new(Arc::default());
+    let baseline =
+        |source: &str, content, is_owner| (source.to_owned(), Md5::of(content), is_owner);
+    apply(&mut state, &batch("s", &[["a", "", "1"]])).unwrap();
+    apply(&mut state, &single("a", "")).unwrap();
+    apply(&mut state, &single("a", "2")).unwrap();
+    assert_eq!(baselines(&state), [baseline("s", "1", true)]);
+    apply(&mut state, &batch("t", &[["a", "2", "3"]])).unwrap();
+    assert_eq!(baselines(&state), [baseline("s", "1", false), baseline("t", "3", true)]);
+    let others: Vec<_> = (0..BASELINES_PER_CONFIG_MAX).map(|it| it.to_string()).collect();
+    for source in &others {
+        apply(&mut state, &batch(source, &[["a", "3", "keep"]])).unwrap();
+    }
+    let mut expected = vec![baseline("t", "3", true)];
+    expected.extend(others[1..].iter().map(|source| baseline(source, "3", false)));
+    assert_eq!(baselines(&state), expected);
+
+    apply(&mut state, &batch("t", &[["a", "3", ""]])).unwrap();
+    for source in &others {
+        apply(&mut state, &batch(source, &[["a", "", "keep"]])).unwrap();
+    }
+    assert_eq!(baselines(&state), []);
+    assert_eq!(state.tables().budget().usage().of("n").stored_bytes, 0);
+}
+
+#[test]
+fn the_encodings_are_the_released_ones() {
+    let (md5, remove) = (Md5::of("1").0, single("b", ""));
+    let items =
+        [&[1][..], &md5, b"\x02\x01a\x01g\x01n", &[0, 1, remove.len() as u8], &remove].concat();
+    let fixture = [&b"\x01\x09\x01n\x01s"[..], &[items.len() as u8], &items].concat();
+    assert_eq!(batch("s", &[["a", "1", "keep"], ["b", "", ""]]), fixture);
+    let mut state = State::new(Arc::default());
+    apply(&mut state, &single("a", "1")).unwrap();
+    let [record] = &apply(&mut state, &fixture).unwrap()[..] else { panic!() };
+    assert_eq!((record.table as u8, &record.key[..]), (13, &b"\x01a\x01g\x01n"[..]));
+    assert_eq!(record.value.as_deref(), Some(&[&b"\x01\x01s"[..], &md5, &[0]].concat()[..]));
+    assert!((0..fixture.len()).all(|end| Command::decode(&fixture[..end]).is_err()));
+}
+
+#[test]
+fn a_batch_contains_only_writes_of_its_namespace() {
+    for (namespace, command) in
+        [("other", single("a", "1")), ("n", batch("", &[])), ("n", Command::CheckState.encode())]
+    {
+        let mut builder = Builder::default();
+        builder.write(None, &command);
+        assert!(Command::decode(&builder.finish(namespace, "")).is_err());
+    }
+}

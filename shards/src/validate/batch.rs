@@ -1,0 +1,106 @@
+//! Validates an atomic batch and turns it into its command. Each item has the rules of a single
+//! write.
+
+use super::config::{self, Caller};
+use crate::config::class::ConfigClass;
+use crate::config::md5::Md5;
+use crate::config::rules::Rules;
+use crate::config::table::Tables;
+use crate::durable::batch::Builder;
+use crate::durable::command::Command;
+use crate::limits::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX, SOURCE_BYTES_MAX};
+use crate::message::answer::{Reason, Refused};
+use crate::message::config::{BatchAction, BatchItem, BatchRequest};
+use bytes::Bytes;
+use nacre_proto::code::Code;
+use nacre_proto::config::ConfigRemoveRequest;
+use std::collections::BTreeSet;
+
+/// Checks the number of items. Call it before any work per item.
+pub fn count(items: usize) -> Result<(), Refused> {
+    match items {
+        0 => Err(Refused::invalid("the batch has no items")),
+        1..=BATCH_ITEMS_MAX => Ok(()),
+        _ => Err(too_large(format!("the batch has {items} items; the limit is {BATCH_ITEMS_MAX}"))),
+    }
+}
+
+fn too_large(text: String) -> Refused {
+    Refused::new(Reason::TooLarge, Code::ParameterValidateError, text)
+}
+
+/// The command to propose.
+pub fn command(
+    batch: &BatchRequest,
+    tables: &Tables,
+    rules: &Rules,
+    caller: Caller<'_>,
+) -> Result<Bytes, Refused> {
+    count(batch.items.len())?;
+    if batch.source.len() > SOURCE_BYTES_MAX || batch.source.contains(char::is_control) {
+        return Err(Refused::invalid(format!(
+            "invalid source: expected at most {SOURCE_BYTES_MAX} bytes without control characters"
+        )));
+    }
+    let (mut builder, mut names) = (Builder::default(), BTreeSet::new());
+    for item in &batch.items {
+        let added = match names.insert(item.name()) {
+            true => add(&mut builder, item, tables, rules, caller),
+            false => Err(Refused::invalid("it occurs twice in the batch")),
+        };
+        added.map_err(|refused| item.annotate(refused))?;
+    }
+    let command = builder.finish(&batch.namespace, &batch.source);
+    match command.len() {
+        ..=BATCH_BYTES_MAX => Ok(command),
+        bytes => {
+            Err(too_large(format!("the batch has {bytes} bytes; the limit is {BATCH_BYTES_MAX}")))
+        }
+    }
+}
+
+fn add(
+    builder: &mut Builder,
+    item: &BatchItem,
+    tables: &Tables,
+    rules: &Rules,
+    caller: Caller<'_>,
+) -> Result<(), Refused> {
+    let request = &item.request;
+    let parts = [&request.data_id, &request.group, &request.tenant].map(|part| part.as_deref());
+    let name = config::named(parts, rules)?;
+    let base = match &*item.base_md5 {
+        "" => None,
+        text => Some(Md5::parse(text).ok_or_else(|| {
+            Refused::invalid("invalid base: expected 32 lower-case hexadecimal digits, or nothing")
+        })?),
+    };
+    let entry = tables.get(name);
+    let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
+    let tags = [formal.map(|it| it.details().tags), request.addition.get("config_tags")];
+    let class = |tags: Option<&str>| ConfigClass::new(name.group, name.data_id, tags.unwrap_or(""));
+    if !tags.into_iter().all(|tags| class(tags).is_user()) {
+        return Err(Refused::invalid("it belongs to the AI registry"));
+    }
+    match item.action {
+        BatchAction::Publish => {
+            let command = config::publish(request, None, tables, rules, caller)?;
+            if !matches!(Command::decode(&command), Ok(Command::Publish(it)) if it.gray.is_none()) {
+                return Err(Refused::invalid("a batch cannot publish a gray release"));
+            }
+            builder.write(base, &command);
+        }
+        BatchAction::Delete => {
+            let request = ConfigRemoveRequest {
+                data_id: request.data_id.clone(),
+                group: request.group.clone(),
+                tenant: request.tenant.clone(),
+                tag: None,
+            };
+            builder.write(base, &config::remove(&request, rules, caller)?);
+        }
+        BatchAction::Keep => builder.keep(base, name, false),
+        BatchAction::Claim => builder.keep(base, name, true),
+    }
+    Ok(())
+}

@@ -1,0 +1,60 @@
+//! An atomic batch as one transaction.
+
+use super::{Done, configs, decide};
+use crate::entry::Entry;
+use crate::rows::{Tenants, hex};
+use crate::session::{Failure, Session};
+use nacre_shards::config::md5::Md5;
+use nacre_shards::durable::answer::Answer;
+use nacre_shards::durable::batch::{Batch, Operation};
+use nacre_shards::durable::command::{Command, Publish};
+use nacre_shards::durable::stored::{Counted, Scratch};
+use nacre_shards::key::ConfigKey;
+
+/// Locks all configs and decides on the whole batch, then performs its single writes.
+pub fn change(
+    session: &mut dyn Session,
+    scratch: &mut Scratch,
+    tenants: Tenants,
+    batch: &Batch<'_>,
+) -> Result<Done, Failure> {
+    let keys: Result<Vec<_>, _> = batch.items().map(|item| ConfigKey::new(item.name())).collect();
+    let mut keys = keys.map_err(|error| Failure::Refused(error.to_string()))?;
+    // All servers lock in the same order, so batches do not deadlock.
+    keys.sort();
+    let entries = keys.iter().map(|key| Entry::read(session, tenants, key, true));
+    let entries = entries.collect::<Result<Vec<_>, _>>()?;
+    let mut rows: Vec<_> = entries.iter().map(Entry::row).collect();
+    let mut counted = Counted::default();
+    let has_quotas = |it| matches!(it, Command::Publish(it) if it.limits.quotas.is_some());
+    if batch.commands().any(has_quotas) {
+        rows.extend(super::capacities(session, tenants)?);
+        counted = configs::count(session, tenants, batch.namespace)?;
+    }
+    let verdict = decide(scratch, &Command::Batch(*batch), rows, counted)?;
+    let mut done = Done::new(verdict.answer, Vec::new());
+    if matches!(done.answer, Answer::Refused(_)) {
+        // The client must be able to read the conflicting contents immediately.
+        return Ok(Done { entries, ..done });
+    }
+    for item in batch.items() {
+        // An absent row cannot be locked. No content has this MD5, so the publish fails if another
+        // server has created the config meanwhile.
+        let base = hex(item.base.unwrap_or(Md5([0; 16])));
+        let command = match (item.operation, item.command()) {
+            (Operation::Publish(mut publish), _) => {
+                publish.limits.quotas = None;
+                Command::Publish(Publish { cas_md5: base.as_str(), ..publish })
+            }
+            (_, Some(command)) => command,
+            (_, None) => continue,
+        };
+        let written = configs::change(session, scratch, tenants, &command)?;
+        if let Answer::Refused(refused) = written.answer {
+            return Err(Failure::Collided(refused.text.into_owned()));
+        }
+        done.entries.extend(written.entries);
+        done.history.extend(written.history);
+    }
+    Ok(done)
+}

@@ -1,0 +1,41 @@
+//! The atomic batch as one transaction.
+
+use crate::database::support::*;
+use nacre_testkit::database::Engine;
+use nacre_testkit::http::send_with;
+use serde_json::{Value, json};
+
+const MD5_OF_1: &str = "c4ca4238a0b923820dcc509a6f75849b";
+
+fn item(action: &str, data_id: &str, base: &str) -> Value {
+    json!({"action": action, "groupName": "g", "dataId": data_id, "baseMd5": base, "content": "2"})
+}
+
+pub fn a_batch_is_one_transaction(engine: &mut Engine) {
+    let node = node(engine, &[]);
+    published(&node, "a", "1");
+    published(&node, "b", "1");
+    let batch = |last: Value| {
+        let items = [item("publish", "a", MD5_OF_1), item("delete", "b", MD5_OF_1), last];
+        let (target, body) = ("/nacos/v3/admin/cs/config/batch", json!({ "items": items }));
+        let lines = "content-type: application/json\r\n";
+        send_with(&node, "POST", target, lines, body.to_string().as_bytes()).status
+    };
+    let rows = || {
+        engine.sql(
+            "SELECT CONCAT(data_id, content) FROM config_info WHERE tenant_id = 'public' \
+             ORDER BY data_id",
+        )
+    };
+    assert_eq!(batch(item("publish", "c", MD5_OF_1)), 409);
+    engine.sql("ALTER TABLE config_info ADD CONSTRAINT no_x CHECK (data_id <> 'x')");
+    assert_eq!(batch(item("publish", "x", "")), 500);
+    assert_eq!(rows(), ["a1", "b1"]);
+    assert_eq!(batch(item("publish", "c", "")), 200);
+    assert_eq!(rows(), ["a2", "c2"]);
+    assert_eq!(json!(["a", "b", "c"].map(|name| content(&node, name))), json!(["2", null, "2"]));
+    let history = engine.sql("SELECT COUNT(*) FROM his_config_info WHERE tenant_id = 'public'");
+    assert_eq!(history, ["5"]);
+    let baselines = call(&node, "GET", "/nacos/v3/console/cs/config/baselines", "");
+    assert_eq!(baselines.data()["unsupported"], "database");
+}
