@@ -7,5 +7,6 @@ mod directory;
 mod messages;
 mod namespaces;
 mod services;
+mod sources;
 mod startup;
 mod support;

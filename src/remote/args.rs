@@ -247,6 +247,10 @@ pub struct Scope {
     /// Only this group
     #[arg(long, short, value_parser = NonEmptyStringValueParser::new())]
     pub group: Option<String>,
+    /// Name under which the server records what this directory applied [default: its Git remote and
+    /// path, or else its absolute path]
+    #[arg(long, value_name = "NAME", value_parser = source)]
+    pub source: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
@@ -268,7 +272,7 @@ pub struct Pull {
 pub struct Diff {
     #[command(flatten)]
     pub scope: Scope,
-    /// Include the deletion of configs that have no file
+    /// Include the deletion of configs that this source applied or pulled, and that have no file
     #[arg(long)]
     pub prune: bool,
     /// Skip the checks of names and formats
@@ -280,13 +284,13 @@ pub struct Diff {
 pub struct Apply {
     #[command(flatten)]
     pub changes: Diff,
-    /// Number of configs that --prune may delete [default: half of those on the server]
+    /// Number of configs that --prune may delete [default: half of this source's]
     #[arg(long, value_name = "COUNT", requires = "prune")]
     pub max_deletions: Option<usize>,
     /// Comment for the history of each published config
     #[arg(long, short = 'm', value_name = "TEXT", value_parser = comment)]
     pub comment: Option<String>,
-    /// Overwrite configs that have changed since the last pull or diff
+    /// Overwrite configs that have changed on the server, and take over those of other sources
     #[arg(long)]
     pub force: bool,
     #[command(flatten)]
@@ -387,6 +391,15 @@ fn address(text: &str) -> Result<(String, u16), &'static str> {
     parts
         .and_then(|(ip, port)| Some((ip.trim_matches(['[', ']']).to_owned(), port.parse().ok()?)))
         .ok_or("expected IP:PORT, such as 10.0.0.1:8080")
+}
+
+fn source(text: &str) -> Result<String, String> {
+    use nacre_shards::limits::SOURCE_BYTES_MAX;
+    match text.trim().is_empty() || text.len() > SOURCE_BYTES_MAX || text.contains(char::is_control)
+    {
+        true => Err(format!("expected 1 to {SOURCE_BYTES_MAX} bytes without control characters")),
+        false => Ok(text.to_owned()),
+    }
 }
 
 fn comment(text: &str) -> Result<String, String> {

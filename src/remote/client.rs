@@ -32,6 +32,10 @@ const CA_FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 /// The codes of a failed compare-and-set, and of a namespace that already exists.
 const CONFLICT_CODES: [i64; 2] = [20_005, 22_002];
 
+/// Parts of the errors about a server that is not nacre.
+pub const NO_API: &str = "no nacre API at this address";
+pub const NOT_NACRE: &str = "not a nacre server";
+
 pub const STATE: &str = "/v3/console/server/state";
 
 /// What a command on one namespace works with.
@@ -142,14 +146,14 @@ impl Client {
         let state =
             http.json(Method::Get, STATE, &[], &[]).map_err(|fault| match fault.status {
                 404 => Error::Input(format!(
-                    "{base}: no nacre API at this address (HTTP 404); check the context path, and \
+                    "{base}: {NO_API} (HTTP 404); check the context path, and \
                      that this is the HTTP port"
                 )),
                 _ => self.error(http, &fault),
             })?;
         let Some(id) = state["cluster_id"].as_str() else {
             let is_nacre = state.get("cluster_id").is_some();
-            let reason = if is_nacre { "the server is starting" } else { "not a nacre server" };
+            let reason = if is_nacre { "the server is starting" } else { NOT_NACRE };
             return Err(Error::Unavailable(format!("{base}: {reason}")));
         };
         self.lacks_administrator.store(state["auth_admin_request"] == "true", Ordering::Relaxed);
@@ -210,6 +214,19 @@ impl Client {
             Err(Error::NotFound(_)) => Ok(None),
             result => result.map(Some),
         }
+    }
+
+    /// Like [`Client::get`]; `None` if the server is too old to have the route.
+    pub fn get_if_supported<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        pairs: &[Pair<'_>],
+    ) -> Result<Option<T>, Error> {
+        let value = self.call(|http| match http.json(Method::Get, path, pairs, &[]) {
+            Err(fault) if fault.status == 404 => Ok(None),
+            result => result.map(Some),
+        })?;
+        value.map(|value| parse(path, value)).transpose()
     }
 
     /// The first `limit` items of a paged list.

@@ -29,6 +29,12 @@ pub fn response(status: u16, text: &str, login: &Login) -> String {
 }
 
 fn denial(text: &str, login: &Login) -> String {
+    // The denial of a batch names the config.
+    if let Some((config, reason)) = text.split_once(": ")
+        && config.starts_with("failed to write ")
+    {
+        return format!("{config}: {}", denial(reason, login));
+    }
     let lowercase = text.to_ascii_lowercase();
     let has = |part| lowercase.contains(part);
     let is_unknown_user = has("user not found") || has("unknown user");

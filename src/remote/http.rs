@@ -32,6 +32,9 @@ const LOCAL_ERROR: u16 = 1;
 /// A parameter of a request.
 pub type Pair<'a> = (&'a str, &'a str);
 
+/// The body of a successful response.
+type Sent = Result<Vec<u8>, Fault>;
+
 /// How to log in.
 #[derive(Clone, Default)]
 pub enum Login {
@@ -217,11 +220,33 @@ impl Http {
         pairs: &[Pair<'_>],
         headers: &[Pair<'_>],
     ) -> Result<Vec<u8>, Fault> {
+        self.authorized(&|token| self.once(method, path, pairs, headers, token))
+    }
+
+    /// Sends a POST request with a JSON body.
+    ///
+    /// # Errors
+    /// As [`Http::json`].
+    pub fn post_json(&self, path: &str, query: &[Pair<'_>], body: &str) -> Result<Value, Fault> {
+        let text = self.authorized(&|token| {
+            let mut request = self.agent.post(format!("{}{path}", self.base));
+            if let Some(token) = token {
+                request = request.header("Authorization", format!("Bearer {token}"));
+            }
+            let request = request.query_pairs(query.iter().copied());
+            let sent = request.content_type("application/json").send(body);
+            self.body(sent.map_err(|error| self.failed(error))?)
+        })?;
+        self.parse(path, &text)
+    }
+
+    /// Calls `send` with the access token, and again with a new one if that is rejected.
+    fn authorized(&self, send: &dyn Fn(Option<&String>) -> Sent) -> Sent {
         if self.clock.elapsed_ms() >= self.renew_ms.load(Ordering::Relaxed) {
             self.log_in_again();
         }
         let token = self.token.load_full();
-        let answered = self.once(method, path, pairs, headers, token.as_deref());
+        let answered = send(token.as_deref());
         if !answered.as_ref().is_err_and(|fault| matches!(fault.status, 401 | 403)) {
             return answered;
         }
@@ -231,7 +256,7 @@ impl Http {
         }
         match self.token.load_full() {
             same if same == token => answered,
-            renewed => self.once(method, path, pairs, headers, renewed.as_deref()),
+            renewed => send(renewed.as_deref()),
         }
     }
 
@@ -246,11 +271,14 @@ impl Http {
         pairs: &[Pair<'_>],
         headers: &[Pair<'_>],
     ) -> Result<Value, Fault> {
-        let text = self.text(method, path, pairs, headers)?;
+        self.parse(path, &self.text(method, path, pairs, headers)?)
+    }
+
+    fn parse(&self, path: &str, text: &[u8]) -> Result<Value, Fault> {
         if text.iter().all(u8::is_ascii_whitespace) {
             return Ok(Value::Null);
         }
-        let value = serde_json::from_slice(&text).map_err(|error| {
+        let value = serde_json::from_slice(text).map_err(|error| {
             Fault::lost(format!("{}{path} returned invalid JSON: {error}", self.base))
         })?;
         opened(value)

@@ -41,6 +41,11 @@ pub fn note(text: &str) {
     let _ = writeln!(io::stderr(), "nacre: {}", escape::line(text));
 }
 
+/// A [`note`] with several lines, which the caller has escaped.
+pub fn note_lines(text: &str) {
+    let _ = writeln!(io::stderr(), "nacre: {text}");
+}
+
 /// A content for display, with a line feed after each line.
 pub fn lines(content: &str) -> String {
     content.lines().flat_map(|line| [line, "\n"]).collect()

@@ -1,22 +1,26 @@
 //! Configs in a directory: `nacre config pull`, `diff` and `apply`.
 
+mod batch;
 mod directory;
 mod names;
 mod plan;
 mod report;
+mod source;
 mod state;
+mod upload;
 mod workspace;
 
 use crate::args::{Apply, Diff, Pull};
 use crate::client::{JOBS, Session};
+use crate::config::api;
 use crate::config::content::{self, FormatCheck, Validator};
 use crate::config::delivery::{self, Expected, Pollers};
-use crate::config::{api, new_metadata};
-use crate::error::{Error, NEGATIVE, SUCCESS};
-use crate::output::note;
+use crate::error::{Error, NEGATIVE, SUCCESS, listing};
+use crate::output::{note, note_lines};
 use crate::parallel;
 use directory::Directory;
-use plan::Action;
+use nacre_runtime::escape;
+use plan::{Action, Owner, Versions};
 use report::Report;
 use serde_json::json;
 use similar::TextDiff;
@@ -25,7 +29,7 @@ use std::time::Duration;
 use workspace::{Item, Workspace};
 
 /// Contents that are downloaded before they are processed.
-const BATCH: usize = 32;
+const DOWNLOADS_MAX: usize = 32;
 
 /// After this time, the diff of one config is correct but no longer minimal.
 const DIFF_TIMEOUT: Duration = Duration::from_secs(2);
@@ -50,29 +54,45 @@ pub fn pull(session: &Session, pull: &Pull) -> Result<(), Error> {
             std::fs::create_dir_all(path).map_err(|error| Error::file(path, error))?;
             let directory = existing(path)?;
             directory.lock()?;
+            if workspace.source.is_empty() {
+                workspace.source = source::name(path)?;
+            }
             directory
         }
     };
     workspace.items.iter_mut().for_each(|item| item.versions.record.diffed = None);
-    let result = download(session, &mut workspace.items, |item, content| {
+    let is_first =
+        workspace.items.iter().all(|item| !item.versions.is_managed() && item.content.is_none());
+    let mut items: Vec<_> = workspace.items.iter_mut().filter(|it| it.action.is_write()).collect();
+    let result = download(session, &mut items, |item, config| {
+        let content = config.map(|config| &*config.content);
         directory.replace(&item.key, item.content.as_deref(), content)?;
         item.set_synchronized(item.versions.server.clone());
         report.add(item);
         Ok(())
     });
     workspace.directory = Some(directory);
-    let saved = workspace.save();
-    report.finish(result.and(saved), &[])
+    let result = result.and(workspace.save());
+    // Later pulls record nothing on the server: until their files are committed, a baseline would
+    // let another checkout revert or prune what they fetched.
+    if is_first && result.is_ok() {
+        let unowned = workspace.items.iter().filter(|item| item.versions.owner == Owner::None);
+        upload::record(session, &workspace, &unowned.map(|it| (it, false)).collect::<Vec<_>>());
+    }
+    report.finish(result, &[])
 }
 
 pub fn diff(session: &Session, diff: &Diff, check_format: FormatCheck) -> Result<u8, Error> {
-    let mut workspace = prepare(session, diff, true, check_format)?;
+    let mut workspace = prepare(session, diff, Mode::Diff, check_format)?;
     workspace.items.iter_mut().for_each(|item| item.versions.record.diffed = None);
     let (mut changes, mut text) = (Vec::new(), String::new());
-    download(session, &mut workspace.items, |item, old| {
-        let (versions, new) = (&mut item.versions, item.content.as_deref());
-        let overwrites = versions.record.base.is_some() && versions.record.base != versions.server;
-        if overwrites {
+    let differs = |item: &&mut Item| item.action.is_write() || item.action.is_conflict();
+    let mut items: Vec<_> = workspace.items.iter_mut().filter(differs).collect();
+    download(session, &mut items, |item, config| {
+        let (old, new) = (config.map(|config| &*config.content), item.content.as_deref());
+        let versions = &mut item.versions;
+        let has_changed = versions.has_changed_on_server();
+        if has_changed && item.action.is_write() {
             note(&format!(
                 "warning: {} has changed on the server; apply overwrites that",
                 item.key
@@ -91,68 +111,104 @@ pub fn diff(session: &Session, diff: &Diff, check_format: FormatCheck) -> Result
             .to_string();
         text += &unified;
         let mut change = report::entry(item);
-        (change["diff"], change["changedOnServer"]) = (unified.into(), overwrites.into());
+        (change["diff"], change["changedOnServer"]) = (unified.into(), has_changed.into());
         changes.push(change);
         Ok(())
     })?;
-    let kept = workspace.items.iter().filter(|it| matches!(it.action, Action::Keep(_))).count();
+    let kept = workspace.items.iter().filter(|it| it.action == Action::Keep(plan::NO_FILE)).count();
     if kept > 0 {
         note(&format!("configs without a file: {kept}; --prune includes their deletion"));
     }
-    // Only a diff that was printed allows `apply` to overwrite.
-    session.output.print(&json!({ "changes": changes }), || text)?;
+    let conflicts = workspace.items.iter().filter(|item| item.action.is_conflict());
+    let conflicts: Vec<_> = conflicts.map(report::describe).collect();
+    if !conflicts.is_empty() {
+        let conflicts = listing("warning: apply will fail with conflicts", &conflicts);
+        note_lines(&format!("{conflicts}\n{}", remedy(session, diff, &workspace.items)));
+    }
+    let detects_drift = workspace.unsupported.is_none();
+    let json =
+        json!({ "changes": changes, "source": workspace.source, "detectsDrift": detects_drift });
+    // Only a diff that was printed counts as reviewed.
+    session.output.print(&json, || text)?;
     workspace.save()?;
     Ok(if changes.is_empty() { SUCCESS } else { NEGATIVE })
 }
 
 pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Result<(), Error> {
     let mode = &apply.mode;
-    let mut workspace = prepare(session, &apply.changes, apply.force, check_format)?;
+    let mut workspace =
+        prepare(session, &apply.changes, Mode::Apply { force: apply.force }, check_format)?;
     if !apply.force {
         workspace.check_target("run config diff first")?;
     }
     check_deletions(&workspace.items, apply.max_deletions)?;
-    let remedy =
-        "Run config pull to fetch these changes, or config diff to review and overwrite them.";
-    let mut report = Report::start(session.output, &workspace.items, mode.dry_run, remedy)?;
+    let remedy = remedy(session, &apply.changes, &workspace.items);
+    let mut report = Report::start(session.output, &workspace.items, mode.dry_run, &remedy)?;
     if apply.comment.is_some() {
         note_unused_comment(&workspace.items);
     }
-    if !mode.dry_run {
-        // Fails before the first publish if the directory is read-only.
-        workspace.save()?;
-    }
-    let mut items: Vec<_> =
-        workspace.items.iter_mut().filter(|it| !matches!(it.action, Action::Keep(_))).collect();
-    // A renamed config exists under its new name before the old one is deleted.
-    items.sort_by_key(|item| item.action == Action::Delete);
     if mode.dry_run {
-        items.iter().filter(|item| item.action.is_write()).for_each(|item| report.add(item));
-        return report.finish(Ok(()), &[]);
+        let result = upload::changes(session, &mut workspace, apply, &mut report);
+        return report.finish(result, &[]);
     }
-    let mut expected = Vec::new();
-    let result = items.into_iter().try_for_each(|item| {
-        let mut pollers = Pollers::default();
-        if item.action.is_write() {
-            if mode.wait {
-                pollers = Pollers::read(session, &item.key, item.versions.server.as_deref())?;
-            }
-            upload(session, item, apply.comment.as_deref())?;
-            item.set_synchronized(item.versions.file.clone());
-            report.add(item);
-        }
-        // Includes unchanged configs, which an interrupted run may have published.
-        let md5 = item.versions.file.clone().unwrap_or_default();
-        expected.push(Expected { key: item.key.clone(), md5, pollers });
-        Ok(())
-    });
-    let saved = workspace.save();
-    let result = result.and(saved);
+    // Fails before the first publish if the directory is read-only.
+    workspace.save()?;
+    let expected = if mode.wait { expected(session, &workspace.items)? } else { Vec::new() };
+    let result = upload::changes(session, &mut workspace, apply, &mut report);
+    if result.is_ok() {
+        upload::unchanged(session, &workspace, apply.force);
+    }
+    let result = result.and(workspace.save());
     let pending = match mode.wait && result.is_ok() {
         true => delivery::wait(session, expected, mode.wait_timeout),
         false => Vec::new(),
     };
     report.finish(result.and(delivery::result(&pending)), &pending)
+}
+
+/// What `--wait` waits for. Includes unchanged configs, which an earlier run may have published.
+fn expected(session: &Session, items: &[Item]) -> Result<Vec<Expected>, Error> {
+    let mut expected = Vec::new();
+    for item in items.iter().filter(|item| item.content.is_some() || item.action.is_write()) {
+        let mut pollers = Pollers::default();
+        if item.action.is_write() {
+            pollers = Pollers::read(session, &item.key, item.versions.server.as_deref())?;
+        }
+        let md5 = item.versions.file.clone().unwrap_or_default();
+        expected.push(Expected { key: item.key.clone(), md5, pollers });
+    }
+    Ok(expected)
+}
+
+/// The commands that resolve the conflicts of an apply.
+fn remedy(session: &Session, options: &Diff, items: &[Item]) -> String {
+    let is_plain = |it: char| it.is_ascii_alphanumeric() || "_-.:/,".contains(it);
+    let quote = |word: &str| match word.chars().all(is_plain) {
+        true => word.to_owned(),
+        false => format!("'{}'", escape::line(word).replace('\'', r"'\''")),
+    };
+    let servers: Vec<_> = session.client.servers().iter().map(|http| http.base()).collect();
+    let mut arguments = quote(&options.scope.directory.to_string_lossy());
+    for (flag, value) in [
+        ("--server", Some(&servers.join(","))),
+        ("--namespace", Some(&session.namespace)),
+        ("--group", options.scope.group.as_ref()),
+        ("--source", options.scope.source.as_ref()),
+    ] {
+        arguments.extend(value.map(|value| format!(" {flag} {}", quote(value))));
+    }
+    let mut conflicts = items.iter().filter(|item| item.action.is_conflict());
+    let flag = |is_set, text| if is_set { text } else { "" };
+    let deletes = flag(conflicts.clone().any(|item| item.versions.server.is_none()), " --prune");
+    let needs_force = conflicts.any(|item| !plan::pull(&item.versions, true, false).is_write());
+    format!(
+        "To adopt the server's versions{}, run this and commit the files:\n  \
+         nacre config pull {arguments}{deletes}{}\nTo overwrite them:\n  \
+         nacre config apply {arguments}{} --force",
+        flag(needs_force, " in place of all unapplied edits"),
+        flag(needs_force, " --force"),
+        flag(options.prune, " --prune"),
+    )
 }
 
 fn note_unused_comment(items: &[Item]) {
@@ -167,15 +223,25 @@ fn existing(path: &Path) -> Result<Directory, Error> {
     Directory::open(path)?.ok_or_else(|| Error::file(path, "the directory does not exist"))
 }
 
+#[derive(Clone, Copy)]
+enum Mode {
+    Diff,
+    Apply { force: bool },
+}
+
 /// Plans an apply and validates the files that it would publish.
 fn prepare(
     session: &Session,
     options: &Diff,
-    force: bool,
+    mode: Mode,
     check_format: FormatCheck,
 ) -> Result<Workspace, Error> {
     let path = &options.scope.directory;
-    let decide = |versions: &_| plan::apply(versions, options.prune, force);
+    let decide = |versions: &Versions| match mode {
+        Mode::Apply { force } => plan::apply(versions, options.prune, force),
+        // What `apply` does after this diff.
+        Mode::Diff => plan::apply(&versions.diffed(), options.prune, false),
+    };
     let workspace = Workspace::load(session, &options.scope, Some(existing(path)?), decide)?;
     if workspace.items.iter().all(|item| item.content.is_none()) {
         return Err(Error::file(path, "no config files found; the layout is GROUP/DATA_ID"));
@@ -190,12 +256,29 @@ fn prepare(
         validator.check(&item.key, item.config_type.is_none(), config_type, content);
     }
     validator.finish()?;
+    if let Some(unsupported) = workspace.unsupported {
+        let updated = workspace.items.iter().filter(|item| item.action == Action::Update);
+        let unverified = updated.filter(|item| item.versions.record.base != item.versions.server);
+        let unverified: Vec<_> = unverified.map(|item| item.key.to_string()).collect();
+        note(&format!(
+            "warning: drift cannot be detected without the state file, because {}; --prune deletes \
+             only what this working copy applied or pulled",
+            unsupported.reason()
+        ));
+        if !unverified.is_empty() {
+            note_lines(&listing(
+                "warning: apply may overwrite changes on the server in",
+                &unverified,
+            ));
+        }
+    }
     Ok(workspace)
 }
 
 /// Protects a namespace from a wrong or incomplete directory, also with `--force`.
 fn check_deletions(items: &[Item], max_deletions: Option<usize>) -> Result<(), Error> {
-    let total = items.iter().filter(|item| item.versions.server.is_some()).count();
+    let managed = items.iter().filter(|item| item.versions.is_managed());
+    let total = managed.filter(|item| item.versions.server.is_some()).count();
     let deletions = items.iter().filter(|item| item.action == Action::Delete).count();
     let limit = max_deletions.unwrap_or(total / 2);
     if deletions <= limit {
@@ -207,17 +290,16 @@ fn check_deletions(items: &[Item], max_deletions: Option<usize>) -> Result<(), E
     )))
 }
 
-/// Calls `visit` with the server's content of each item that has a write planned.
+/// Calls `visit` with the server's config of each item.
 fn download(
     session: &Session,
-    items: &mut [Item],
-    mut visit: impl FnMut(&mut Item, Option<&str>) -> Result<(), Error>,
+    items: &mut [&mut Item],
+    mut visit: impl FnMut(&mut Item, Option<&api::Config>) -> Result<(), Error>,
 ) -> Result<(), Error> {
-    let mut items: Vec<_> = items.iter_mut().filter(|item| item.action.is_write()).collect();
-    for batch in items.chunks_mut(BATCH) {
+    for batch in items.chunks_mut(DOWNLOADS_MAX) {
         let configs = parallel::each(batch, JOBS, |item| read_planned(session, item));
         for (item, config) in batch.iter_mut().zip(configs) {
-            visit(item, config?.as_ref().map(|config| &*config.content))?;
+            visit(item, config?.as_ref())?;
         }
     }
     Ok(())
@@ -225,19 +307,13 @@ fn download(
 
 /// Reads the version of a config that the plan is based on.
 fn read_planned(session: &Session, item: &Item) -> Result<Option<api::Config>, Error> {
+    // The write of a new config is conditional on its absence.
+    if item.versions.server.is_none() {
+        return Ok(None);
+    }
     let config = api::read(session, &item.key)?;
     match config.as_ref().map(|config| &config.md5) == item.versions.server.as_ref() {
         true => Ok(config),
         false => Err(api::changed_concurrently(&item.key)),
     }
-}
-
-fn upload(session: &Session, item: &Item, comment: Option<&str>) -> Result<(), Error> {
-    // Provides the metadata. It is also the only check before a deletion, which has no
-    // compare-and-set.
-    let current = read_planned(session, item)?;
-    current.iter().for_each(api::Config::warn_about_grays);
-    let Some(content) = &item.content else { return api::delete(session, &item.key) };
-    let metadata = current.map_or_else(|| new_metadata(&item.key), |config| config.metadata);
-    api::publish(session, &item.key, content, &metadata, item.versions.server.as_deref(), comment)
 }

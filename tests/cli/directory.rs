@@ -1,7 +1,6 @@
 //! `nacre config pull`, `diff` and `apply`.
 
 use crate::cli::support::{Cli, assert_contains, request, start};
-use nacre_testkit::server::Server;
 use std::fs;
 use std::os::unix::fs::symlink;
 
@@ -38,12 +37,12 @@ fn files_round_trip_byte_for_byte() {
 }
 
 #[test]
-fn apply_replaces_only_versions_that_were_pulled_or_diffed() {
+fn apply_replaces_only_versions_that_were_pulled_or_applied() {
     let (server, cli) = start();
     cli.put("a -g G", "a1\n");
     cli.put("b -g G", "b1\n");
     cli.write("fresh/G/a", "a0\n");
-    cli.fails(5, "config apply fresh", "not pulled or diffed");
+    cli.fails(5, "config apply fresh", "not applied or pulled");
     cli.ok("config pull d");
     cli.write("d/G/a", "a2\n");
     cli.write("d/G/b", "b2\n");
@@ -52,11 +51,9 @@ fn apply_replaces_only_versions_that_were_pulled_or_diffed() {
     assert_eq!(cli.get("a -g G"), "a1\n");
     let diff = cli.exits(1, "config diff d");
     assert_contains(&diff.stdout, "--- server/G/b\n+++ local/G/b\n@@ -1 +1 @@\n-b3\n+b2\n");
-    assert_contains(&diff.stderr, "G/b has changed on the server");
-    cli.put("b -g G", "b4\n");
+    assert_contains(&diff.stderr, "G/b: changed on the server");
     cli.fails(5, "config apply d", "G/b: changed on the server");
-    cli.exits(1, "config diff d");
-    assert_contains(&cli.ok("config apply d"), "2 updated");
+    assert_contains(&cli.ok("config apply d --force"), "2 updated");
     assert_eq!(cli.get("b -g G"), "b2\n");
     cli.ok("config delete b -g G");
     cli.fails(5, "config apply d", "G/b: deleted on the server");
@@ -111,10 +108,10 @@ fn prune_does_not_wipe_a_namespace() {
     cli.fails(2, "config apply d/G --prune --force", "no config files");
     cli.fails(2, "config apply absent --prune", "does not exist");
     cli.write("wrong/src/main", "1");
-    cli.fails(5, "config apply wrong --prune", "not pulled or diffed");
-    cli.exits(1, "config diff wrong --prune");
-    cli.fails(2, "config apply wrong --prune", "would delete 4 of 4");
-    cli.fails(2, "config apply wrong --prune --force", "would delete 4 of 4");
+    assert_contains(&cli.ok("config apply wrong --prune --force --dry-run"), "0 deleted");
+    let source = cli.json("config diff d")["source"].take();
+    let wrong = format!("config apply wrong --prune --force --source {}", source.as_str().unwrap());
+    cli.fails(2, &wrong, "would delete 4 of 4");
 
     fs::remove_file(cli.path("d/G/a")).unwrap();
     cli.ok("config apply d");
@@ -122,8 +119,7 @@ fn prune_does_not_wipe_a_namespace() {
     assert_eq!(count(&cli), 4);
     cli.put("new -g H", "1");
     cli.ok("config diff d");
-    cli.fails(5, "config apply d --prune", "H/new");
-    assert_contains(&cli.ok("config apply d --prune -g G"), "delete G/a");
+    assert_contains(&cli.ok("config apply d --prune"), "delete G/a");
     fs::remove_file(cli.path("d/G/b")).unwrap();
     fs::remove_file(cli.path("d/G/c")).unwrap();
     cli.fails(2, "config apply d --prune -g G", "would delete 2 of 3");
@@ -198,27 +194,16 @@ fn nothing_outside_the_directory_is_read_or_written() {
 }
 
 #[test]
-fn an_interrupted_apply_can_be_rerun() {
-    let mut server = Server::start_with(&["-D", "maxContent=10"]);
-    let cli = Cli::new(&server.address());
-    let write = |content: [&str; 3]| {
-        ["a", "b", "c"]
-            .iter()
-            .zip(content)
-            .for_each(|(name, it)| cli.write(&format!("d/G/{name}"), it));
-    };
-    write(["1", "1", "1"]);
+fn an_apply_that_was_killed_can_be_rerun() {
+    let (_server, cli) = start();
+    cli.write("d/G/a", "1");
     cli.ok("config apply d");
     let state = cli.read("d/.nacre/state.json");
-    write(["2", "rejected by the server", "2"]);
-    let output = cli.exits(2, "config apply d");
-    assert_contains(&output.stdout, "update G/a\n0 created, 1 updated");
-    assert_contains(&output.stderr, "failed to publish G/b");
+    cli.write("d/G/a", "2");
+    cli.ok("config apply d");
     // As if the command had been killed before it saved its state.
     cli.write("d/.nacre/state.json", state);
-    server.kill();
-    server.leave_out("maxContent");
-    server.start_again();
-    assert_contains(&cli.ok("config apply d"), "2 updated, 0 deleted, 1 unchanged");
-    assert_eq!(cli.ok("config diff d"), "");
+    assert_contains(&cli.ok("config apply d"), "0 updated, 0 deleted, 1 unchanged");
+    cli.write("d/G/a", "3");
+    assert_contains(&cli.ok("config apply d"), "1 updated");
 }

@@ -19,7 +19,7 @@ pub const ENCODED_GROUPS: [&str; 6] = [
 ];
 
 /// The start of the tag with which Nacos and nacre mark the configs of an agent card.
-const AGENT_TAG: &str = "nacos.internal.config=agent";
+pub const AGENT_TAG: &str = "nacos.internal.config=agent";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConfigClass {

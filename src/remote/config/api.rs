@@ -153,6 +153,19 @@ pub fn list(session: &Session, group: Option<&str>) -> Result<Vec<Summary>, Erro
     Ok(all)
 }
 
+pub fn publish_fields<'a>(content: &'a str, metadata: &'a Metadata) -> [Pair<'a>; 8] {
+    [
+        ("content", content),
+        ("type", &metadata.config_type),
+        ("appName", &metadata.app),
+        ("configTags", &metadata.tags),
+        ("desc", &metadata.description),
+        ("use", &metadata.usage),
+        ("effect", &metadata.effect),
+        ("schema", &metadata.schema),
+    ]
+}
+
 /// Publishes a content if the config still has the MD5 `replaces`, or does not exist.
 pub fn publish(
     session: &Session,
@@ -162,16 +175,7 @@ pub fn publish(
     replaces: Option<&str>,
     comment: Option<&str>,
 ) -> Result<(), Error> {
-    let fields = [
-        ("content", content),
-        ("type", &metadata.config_type),
-        ("appName", &metadata.app),
-        ("configTags", &metadata.tags),
-        ("desc", &metadata.description),
-        ("use", &metadata.usage),
-        ("effect", &metadata.effect),
-        ("schema", &metadata.schema),
-    ];
+    let fields = publish_fields(content, metadata);
     let mut pairs = [&key.pairs(session)[..], &fields].concat();
     pairs.extend(comment.map(|comment| ("comment", comment)));
     let headers = [("casMd5", replaces.unwrap_or(NO_CONTENT_MD5))];

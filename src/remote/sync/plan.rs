@@ -1,13 +1,69 @@
 //! Decides what `pull` and `apply` do with one config. No I/O.
 
 use super::state::Record;
+use nacre_reconcile::Replica::{Local, Remote};
+use nacre_reconcile::{Baseline, ClusterId, Conflict, Decision, Observation, Version};
+
+/// Why a config that `--prune` would delete is kept.
+pub const NO_FILE: &str = "has no file; --prune deletes the config";
 
 /// The MD5s of a config; `None` where it does not exist.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Versions {
     pub file: Option<String>,
     pub server: Option<String>,
+    /// From the state file of this working copy.
     pub record: Record,
+    /// Whether the server keeps baselines.
+    pub is_tracked: bool,
+    /// This source's baseline on the server.
+    pub baseline: Option<String>,
+    pub owner: Owner,
+}
+
+/// The source that applied a config last.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum Owner {
+    #[default]
+    None,
+    This,
+    Other(String),
+}
+
+impl Versions {
+    /// Whether this source has applied or pulled the config.
+    pub fn is_managed(&self) -> bool {
+        self.baseline.is_some() || self.record.base.is_some()
+    }
+
+    /// The versions after `diff` has shown the server's.
+    pub fn diffed(&self) -> Self {
+        let mut versions = self.clone();
+        versions.record.diffed = Some(self.server.clone().unwrap_or_default());
+        versions
+    }
+
+    /// The server's version that `apply` may replace.
+    fn replaceable(&self) -> Option<&str> {
+        let Self { file, server, record, baseline, .. } = self;
+        if !self.is_tracked {
+            return record.expected();
+        }
+        // This working copy has pulled the server's change, and the file does not just revert it.
+        let is_adopted = record.base == *server && file != baseline;
+        // Another checkout has applied a version that this working copy has not seen.
+        let is_behind = baseline == server && record.expected() != server.as_deref();
+        match record.base.as_deref() {
+            Some(base) if is_adopted || is_behind || baseline.is_none() => Some(base),
+            _ => baseline.as_deref(),
+        }
+    }
+
+    /// Whether the config has changed since this source or working copy last had it.
+    pub fn has_changed_on_server(&self) -> bool {
+        let base = self.record.base.as_ref().or(self.baseline.as_ref());
+        base.is_some() && base != self.server.as_ref()
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,6 +81,10 @@ pub enum Action {
 impl Action {
     pub fn is_write(self) -> bool {
         matches!(self, Self::Create | Self::Update | Self::Delete)
+    }
+
+    pub fn is_conflict(self) -> bool {
+        matches!(self, Self::Conflict(_))
     }
 
     pub fn name(self) -> &'static str {
@@ -54,29 +114,73 @@ impl Action {
     }
 }
 
+/// Reconciles the config (local) with its file (remote). Neither side has revisions.
+fn decide(versions: &Versions, base: Option<&str>) -> Decision {
+    // Baselines are restored along with the configs, and state files are kept per cluster.
+    let cluster = ClusterId(0);
+    let baseline = base.map(|md5| Baseline {
+        cluster,
+        digest: Some(md5),
+        local_revision: None,
+        remote_revision: None,
+        pending: None,
+    });
+    let [local, remote] = [&versions.server, &versions.file]
+        .map(|md5| Version { digest: md5.as_deref(), revision: None });
+    nacre_reconcile::decide(baseline.as_ref(), &Observation { cluster, local, remote })
+}
+
 pub fn pull(versions: &Versions, prune: bool, force: bool) -> Action {
-    let Versions { file, server, record: Record { base, .. } } = versions;
-    match server {
-        _ if file == server => Action::Unchanged,
-        None if base.is_none() => Action::Keep("not on the server"),
-        None if !prune => Action::Keep("deleted on the server; --prune deletes the file"),
-        _ if file == base || force => Action::copy(server, file),
-        _ if server == base && file.is_none() => Action::Keep("deleted locally"),
-        _ if server == base => Action::Keep("edited locally"),
-        _ if base.is_none() => Action::Conflict("differs from the server and was never pulled"),
-        _ => Action::Conflict("changed both locally and on the server"),
+    let Versions { file, server, baseline, record, .. } = versions;
+    // An empty directory downloads everything, whatever its source has applied.
+    let base = match file {
+        Some(_) if file == baseline || record.base.is_none() => baseline,
+        _ => &record.base,
+    };
+    match decide(versions, base.as_deref()) {
+        Decision::InSync => Action::Unchanged,
+        _ if server.is_none() && base.is_none() => Action::Keep("not on the server"),
+        _ if server.is_none() && !prune => {
+            Action::Keep("deleted on the server; --prune deletes the file")
+        }
+        _ if force => Action::copy(server, file),
+        Decision::Copy { to: Remote } | Decision::Delete { from: Remote } => {
+            Action::copy(server, file)
+        }
+        Decision::Copy { to: Local } => Action::Keep("edited locally"),
+        Decision::Delete { from: Local } => Action::Keep("deleted locally"),
+        Decision::Conflict(Conflict::NoBaseline) => {
+            Action::Conflict("differs from the server and was never pulled")
+        }
+        Decision::Conflict(_) => Action::Conflict("changed both locally and on the server"),
     }
 }
 
 pub fn apply(versions: &Versions, prune: bool, force: bool) -> Action {
-    let Versions { file, server, record } = versions;
-    match (server.as_deref(), record.expected()) {
-        _ if file == server => Action::Unchanged,
-        _ if file.is_none() && !prune => Action::Keep("has no file; --prune deletes the config"),
-        (found, expected) if found == expected || force => Action::copy(file, server),
-        (None, _) => Action::Conflict("deleted on the server since the last pull or diff"),
-        (_, None) => Action::Conflict("exists on the server, but was not pulled or diffed"),
-        _ => Action::Conflict("changed on the server since the last pull or diff"),
+    let Versions { file, server, owner, .. } = versions;
+    match decide(versions, versions.replaceable()) {
+        Decision::InSync => Action::Unchanged,
+        _ if file.is_none() && !versions.is_managed() => {
+            Action::Keep("not applied or pulled by this source")
+        }
+        _ if file.is_none() && !prune => Action::Keep(NO_FILE),
+        _ if force => Action::copy(file, server),
+        _ if file.is_none() && matches!(owner, Owner::Other(_)) => {
+            Action::Keep("belongs to another source; --force deletes it")
+        }
+        Decision::Copy { to: Local } | Decision::Delete { from: Local } => {
+            Action::copy(file, server)
+        }
+        Decision::Conflict(Conflict::NoBaseline) => Action::Conflict(match versions.is_tracked {
+            true => "exists on the server, but was not applied or pulled by this source",
+            false => "exists on the server, but was not pulled or diffed",
+        }),
+        _ if server.is_none() => Action::Conflict("deleted on the server since the last sync"),
+        _ if *server == versions.baseline => Action::Conflict(
+            "changed on the server by another checkout of this source; config diff reviews and \
+             accepts that",
+        ),
+        _ => Action::Conflict("changed on the server since the last sync"),
     }
 }
 
@@ -84,22 +188,41 @@ pub fn apply(versions: &Versions, prune: bool, force: bool) -> Action {
 mod tests {
     use super::*;
 
+    fn all_versions() -> impl Iterator<Item = Versions> {
+        let md5 = |number: u32| ["a", "b", "c"].get(number as usize % 4).map(|it| it.to_string());
+        (0..4_096).map(move |number| Versions {
+            file: md5(number),
+            server: md5(number >> 2),
+            record: Record { base: md5(number >> 4), diffed: md5(number >> 6) },
+            baseline: md5(number >> 8).filter(|_| number & 1_024 > 0),
+            is_tracked: number & 1_024 > 0,
+            owner: if number & 2_048 > 0 { Owner::Other("other".into()) } else { Owner::None },
+        })
+    }
+
     #[test]
     fn only_force_overwrites_a_version_that_was_not_recorded() {
-        let md5 = |number: u32| ["a", "b", "c"].get(number as usize % 4).map(|it| it.to_string());
-        for number in 0..256 {
-            let record = Record { base: md5(number >> 4), diffed: md5(number >> 6) };
-            let it = Versions { file: md5(number), server: md5(number >> 2), record };
-            for prune in [false, true] {
-                if pull(&it, prune, false).is_write() {
-                    assert_eq!(it.file, it.record.base, "{it:?}");
-                }
-                if apply(&it, prune, false).is_write() {
-                    assert_eq!(it.server.as_deref(), it.record.expected(), "{it:?}");
-                }
+        for it in all_versions() {
+            let is_recorded = |md5| md5 == &it.record.base || md5 == &it.baseline;
+            assert!(!pull(&it, true, false).is_write() || is_recorded(&it.file), "{it:?}");
+            if apply(&it, true, false).is_write() && it.is_tracked {
+                assert!(is_recorded(&it.server), "{it:?}");
+                assert!(it.file.is_none() || it.file != it.baseline, "it reverts: {it:?}");
+            } else if apply(&it, true, false).is_write() {
+                assert_eq!(it.server.as_deref(), it.record.expected(), "{it:?}");
             }
+        }
+    }
+
+    #[test]
+    fn only_prune_deletes_and_only_what_the_source_applied_or_pulled() {
+        for it in all_versions() {
             assert_ne!(pull(&it, false, true), Action::Delete);
             assert_ne!(apply(&it, false, true), Action::Delete);
+            if apply(&it, true, true) == Action::Delete {
+                assert!(it.baseline.is_some() || it.record.base.is_some(), "{it:?}");
+            }
+            assert!(apply(&it, true, false) != Action::Delete || it.owner == Owner::None, "{it:?}");
         }
     }
 }

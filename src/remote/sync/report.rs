@@ -1,6 +1,6 @@
 //! The output of `pull` and `apply`.
 
-use super::plan::Action;
+use super::plan::{Action, Owner};
 use super::workspace::Item;
 use crate::error::{Error, listing};
 use crate::output::Output;
@@ -25,6 +25,15 @@ pub fn entry(item: &Item) -> Value {
     })
 }
 
+/// A conflict, for an error message.
+pub fn describe(item: &Item) -> String {
+    let reason = item.action.reason().unwrap_or_default();
+    match &item.versions.owner {
+        Owner::Other(source) => format!("{}: {reason} (last applied by source {source})", item.key),
+        _ => format!("{}: {reason}", item.key),
+    }
+}
+
 impl Report {
     /// Fails with all conflicts, if there are any.
     pub fn start(
@@ -33,11 +42,10 @@ impl Report {
         dry_run: bool,
         remedy: &str,
     ) -> Result<Self, Error> {
-        let unchanged = items.iter().filter(|item| item.action == Action::Unchanged).count();
+        let files = items.iter().filter(|item| item.content.is_some());
+        let unchanged = files.filter(|item| item.action == Action::Unchanged).count();
         let mut report = Self { output, dry_run, changes: Vec::new(), unchanged, error: None };
-        let conflicts = items.iter().filter(|item| matches!(item.action, Action::Conflict(_)));
-        let describe =
-            |it: &Item| format!("{}: {}", it.key, it.action.reason().unwrap_or_default());
+        let conflicts = items.iter().filter(|item| item.action.is_conflict());
         let lines: Vec<_> = conflicts.clone().map(describe).collect();
         if lines.is_empty() {
             let kept = items.iter().filter(|item| matches!(item.action, Action::Keep(_)));

@@ -14,6 +14,9 @@ const BYTES_MAX: u64 = 256 * 1024 * 1024;
 #[derive(Debug, Serialize, Deserialize)]
 pub struct State {
     format: u32,
+    /// The source of the last command. Outside Git, it follows a directory that is moved.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<String>,
     /// By `CLUSTER_ID/NAMESPACE`, then by the path of the file.
     pub targets: BTreeMap<String, BTreeMap<String, Record>>,
 }
@@ -30,7 +33,7 @@ pub struct Record {
 }
 
 impl Record {
-    /// The server's version that `apply` may replace; `None` if the config must not exist.
+    /// The server's version that this working copy saw last; `None` if the config did not exist.
     pub fn expected(&self) -> Option<&str> {
         self.diffed.as_deref().or(self.base.as_deref()).filter(|md5| !md5.is_empty())
     }
@@ -38,7 +41,7 @@ impl Record {
 
 impl Default for State {
     fn default() -> Self {
-        Self { format: FORMAT, targets: BTreeMap::new() }
+        Self { format: FORMAT, source: None, targets: BTreeMap::new() }
     }
 }
 

@@ -1,18 +1,20 @@
 //! A directory, its recorded state and the server's configs, side by side.
 
+use super::batch::{self, Baseline, Baselines, Unsupported};
 use super::directory::Directory;
-use super::names;
-use super::plan::{Action, Versions};
+use super::plan::{Action, Owner, Versions};
 use super::state::{Record, State};
+use super::{names, source};
 use crate::args::Scope;
-use crate::client::Session;
+use crate::client::{NO_API, NOT_NACRE, Session};
 use crate::config::api::{self, Key};
 use crate::config::content;
 use crate::error::Error;
 use crate::output::note;
+use nacre_shards::config::class::{AGENT_TAG, ConfigClass};
 use std::collections::BTreeMap;
 
-/// A config that has a file, exists on the server, or both.
+/// A config that has a file, exists on the server, or has a baseline of this source.
 pub struct Item {
     pub key: Key,
     pub versions: Versions,
@@ -24,6 +26,11 @@ pub struct Item {
 }
 
 impl Item {
+    fn new(key: &Key) -> Self {
+        let (key, versions) = (key.clone(), Versions::default());
+        Self { key, versions, content: None, config_type: None, action: Action::Unchanged }
+    }
+
     /// Records that the file and the config both have this MD5, or do not exist.
     pub fn set_synchronized(&mut self, md5: Option<String>) {
         self.versions.record = Record { base: md5, diffed: None };
@@ -35,6 +42,10 @@ pub struct Workspace {
     pub directory: Option<Directory>,
     /// Sorted by name.
     pub items: Vec<Item>,
+    /// Empty if it is not specified and the directory does not exist.
+    pub source: String,
+    /// Why the server keeps no baselines.
+    pub unsupported: Option<Unsupported>,
     state: State,
     /// The cluster and the namespace.
     target: String,
@@ -58,34 +69,36 @@ impl Workspace {
             }
             None => Default::default(),
         };
-        let mut sides = BTreeMap::new();
-        for (key, content) in files {
-            sides.insert(key, (Some(content), None));
+        let target = format!("{}/{}", cluster_id(session)?, session.namespace);
+        let mut sides = sides(session, group, files)?;
+        let Baselines { unsupported, items: mut baselines } = batch::baselines(session, group)?;
+        baselines.retain(|baseline| group.is_none_or(|group| group == baseline.key.group));
+        let source = match (&scope.source, &directory) {
+            (Some(source), _) => source.clone(),
+            (None, Some(_)) => default_source(scope, &state, &baselines, &sides)?,
+            (None, None) => String::new(),
+        };
+        for baseline in baselines.iter().filter(|baseline| baseline.source == source) {
+            let item = sides.entry(baseline.key.clone()).or_insert_with_key(Item::new);
+            item.versions.baseline = Some(baseline.md5.clone());
         }
-        let (encrypted, configs): (Vec<_>, _) =
-            api::list(session, group)?.into_iter().partition(|config| config.key.is_encrypted());
-        if !encrypted.is_empty() {
-            note(&format!("ignoring encrypted configs (cipher-*): {}", encrypted.len()));
+        for Baseline { key, source: owner, .. } in baselines.into_iter().filter(|it| it.owner) {
+            let owner = if owner == source { Owner::This } else { Owner::Other(owner) };
+            sides.entry(key).and_modify(|item| item.versions.owner = owner);
         }
-        for config in configs {
-            sides.entry(config.key).or_default().1 = Some((config.md5, config.config_type));
-        }
-        let target = format!("{}/{}", session.client.cluster_id()?, session.namespace);
         let mut records = state.targets.get(&target).cloned().unwrap_or_default();
-        let mut items = Vec::new();
-        for (key, (content, server)) in sides {
-            let (server, config_type) = server.unzip();
-            let record = records.remove(&names::path(&key)).unwrap_or_default();
-            let versions = Versions { file: content.as_deref().map(content::md5), server, record };
-            let mut item = Item { action: decide(&versions), key, versions, content, config_type };
+        let mut items: Vec<_> = sides.into_values().collect();
+        for item in &mut items {
+            item.versions.record = records.remove(&names::path(&item.key)).unwrap_or_default();
+            item.versions.is_tracked = unsupported.is_none();
+            item.action = decide(&item.versions);
             if item.action == Action::Unchanged {
                 item.set_synchronized(item.versions.file.clone());
             }
-            items.push(item);
         }
         let prefix = group.map_or_else(String::new, |group| names::encode(group) + "/");
         records.retain(|path, _| !path.starts_with(&prefix));
-        Ok(Self { directory, items, state, target, other_records: records })
+        Ok(Self { directory, items, source, unsupported, state, target, other_records: records })
     }
 
     /// Rejects a directory that has only been used with other clusters or namespaces, as after a
@@ -108,7 +121,82 @@ impl Workspace {
         let recorded = self.items.iter().filter(|item| item.versions.record != Record::default());
         let mut records = self.other_records.clone();
         records.extend(recorded.map(|item| (names::path(&item.key), item.versions.record.clone())));
+        self.state.source = Some(self.source.clone());
         self.state.targets.insert(self.target.clone(), records);
         self.directory.as_ref().map_or(Ok(()), |directory| self.state.save(directory))
     }
+}
+
+fn cluster_id(session: &Session) -> Result<String, Error> {
+    session.client.cluster_id().map_err(|error| match error.to_string() {
+        text if text.contains(NO_API) || text.contains(NOT_NACRE) => Error::Input(format!(
+            "{text}\nNacos is not supported: it keeps no baselines, so drift cannot be detected"
+        )),
+        _ => error,
+    })
+}
+
+/// Pairs the files with the server's configs, without those that are not synchronized.
+fn sides(
+    session: &Session,
+    group: Option<&str>,
+    files: BTreeMap<Key, String>,
+) -> Result<BTreeMap<Key, Item>, Error> {
+    let mut sides = BTreeMap::new();
+    for (key, content) in files {
+        let item = sides.entry(key).or_insert_with_key(Item::new);
+        (item.versions.file, item.content) = (Some(content::md5(&content)), Some(content));
+    }
+    let (encrypted, configs): (Vec<_>, _) =
+        api::list(session, group)?.into_iter().partition(|config| config.key.is_encrypted());
+    if !encrypted.is_empty() {
+        note(&format!("ignoring encrypted configs (cipher-*): {}", encrypted.len()));
+    }
+    for config in configs {
+        let item = sides.entry(config.key).or_insert_with_key(Item::new);
+        (item.versions.server, item.config_type) = (Some(config.md5), Some(config.config_type));
+    }
+    let (mut kept, mut ignored_files) = (BTreeMap::new(), 0);
+    for (key, item) in sides {
+        match is_users(session, &key)? {
+            true => _ = kept.insert(key, item),
+            false => ignored_files += usize::from(item.content.is_some()),
+        }
+    }
+    if ignored_files > 0 {
+        note(&format!("ignoring files of the AI registry's configs: {ignored_files}"));
+    }
+    Ok(kept)
+}
+
+/// Whether a config is a user's. Lists have no tags, so it is read if its class depends on them.
+fn is_users(session: &Session, key: &Key) -> Result<bool, Error> {
+    let is_user = |tags: &str| ConfigClass::new(&key.group, &key.data_id, tags).is_user();
+    if is_user("") == is_user(AGENT_TAG) {
+        return Ok(is_user(""));
+    }
+    Ok(api::read(session, key)?.is_none_or(|config| is_user(&config.metadata.tags)))
+}
+
+/// The source of a directory without `--source`.
+fn default_source(
+    scope: &Scope,
+    state: &State,
+    baselines: &[Baseline],
+    sides: &BTreeMap<Key, Item>,
+) -> Result<String, Error> {
+    let name = source::name(&scope.directory)?;
+    if !name.starts_with('/') {
+        return Ok(name);
+    }
+    if let Some(recorded) = state.source.clone().filter(|source| source.starts_with('/')) {
+        return Ok(recorded);
+    }
+    let file_md5 = |key: &Key| sides.get(key)?.versions.file.clone();
+    let is_new = state.targets.is_empty() && baselines.iter().all(|it| it.source != name);
+    let original = is_new.then(|| source::original(baselines, &file_md5)).flatten();
+    if let Some(original) = original {
+        note(&format!("treating the directory as a copy of source {original}; see --source"));
+    }
+    Ok(original.map_or(name, str::to_owned))
 }

@@ -1,0 +1,130 @@
+//! The routes of the atomic batch and of baselines.
+
+use super::workspace::Item;
+use crate::client::Session;
+use crate::config::api::{self, Key, Metadata};
+use crate::error::Error;
+use nacre_shards::limits::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+const BATCH: &str = "/v3/console/cs/config/batch";
+const BASELINES: &str = "/v3/console/cs/config/baselines";
+
+/// More than the server adds to an item: the namespace, the author and the limits in force.
+const ITEM_OVERHEAD_BYTES: usize = 1_024;
+
+/// The content that a source last had in common with a config.
+#[derive(Debug, Deserialize)]
+pub struct Baseline {
+    #[serde(flatten)]
+    pub key: Key,
+    pub source: String,
+    pub md5: String,
+    /// The source applied the config last.
+    pub owner: bool,
+}
+
+/// Why a server keeps no baselines.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Unsupported {
+    /// It applies batches.
+    Database,
+    /// It checks batches, but cannot apply them.
+    ClusterVersion,
+    /// It has no batches.
+    #[serde(other)]
+    Release,
+}
+
+impl Unsupported {
+    pub fn reason(self) -> &'static str {
+        match self {
+            Self::Database => "the server stores configs in an external database",
+            Self::ClusterVersion => "the cluster version is below 4",
+            Self::Release => "the server is an earlier release",
+        }
+    }
+}
+
+#[derive(Debug, Deserialize)]
+pub struct Baselines {
+    pub unsupported: Option<Unsupported>,
+    pub items: Vec<Baseline>,
+}
+
+/// The baselines of all sources.
+pub fn baselines(session: &Session, group: Option<&str>) -> Result<Baselines, Error> {
+    // The server uses the group only for authorization.
+    let pairs = [("namespaceId", &*session.namespace), ("groupName", group.unwrap_or_default())];
+    let all = session.client.get_if_supported(BASELINES, &pairs);
+    let all = all.map_err(|error| error.during("failed to read the baselines"))?;
+    Ok(all.unwrap_or(Baselines { unsupported: Some(Unsupported::Release), items: Vec::new() }))
+}
+
+/// An item of a batch, as JSON.
+pub fn encode(item: &Item, action: &str, publish: Option<(&Metadata, Option<&str>)>) -> String {
+    let mut json = json!({
+        "action": action,
+        "groupName": item.key.group,
+        "dataId": item.key.data_id,
+        "baseMd5": item.versions.server.as_deref().unwrap_or_default(),
+    });
+    if let Some((metadata, comment)) = publish {
+        let content = item.content.as_deref().unwrap_or_default();
+        for (name, value) in api::publish_fields(content, metadata) {
+            json[name] = value.into();
+        }
+        json["comment"] = comment.into();
+    }
+    json.to_string()
+}
+
+/// Splits encoded items into as few batches as the server's limits allow.
+pub fn split(mut items: &[String]) -> Vec<&[String]> {
+    let mut batches = Vec::new();
+    while !items.is_empty() {
+        let mut bytes = 0;
+        let fitting = items.iter().take(BATCH_ITEMS_MAX).take_while(|item| {
+            bytes += item.len() + ITEM_OVERHEAD_BYTES;
+            bytes <= BATCH_BYTES_MAX
+        });
+        let (batch, rest) = items.split_at(fitting.count().max(1));
+        batches.push(batch);
+        items = rest;
+    }
+    batches
+}
+
+/// Sends one batch.
+pub fn send(session: &Session, source: &str, items: &[String], dry_run: bool) -> Result<(), Error> {
+    let dry_run = dry_run.to_string();
+    let pairs = [("namespaceId", &*session.namespace), ("source", source), ("dryRun", &dry_run)];
+    let body = format!(r#"{{"items":[{}]}}"#, items.join(","));
+    match session.client.call(|http| http.post_json(BATCH, &pairs, &body))? {
+        Value::Bool(true) => Ok(()),
+        other => Err(Error::Request(format!("unexpected response to {BATCH}: {other}"))),
+    }
+}
+
+/// Whether the server has the files' contents.
+pub fn is_applied(session: &Session, group: Option<&str>, items: &[&mut Item]) -> bool {
+    api::list(session, group).is_ok_and(|all| {
+        let all: BTreeMap<_, _> = all.into_iter().map(|config| (config.key, config.md5)).collect();
+        items.iter().all(|item| all.get(&item.key) == item.versions.file.as_ref())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn batches_stay_within_both_limits() {
+        let sizes = |items: &[String]| split(items).iter().map(|it| it.len()).collect::<Vec<_>>();
+        assert_eq!(sizes(&vec![String::new(); BATCH_ITEMS_MAX + 1]), [BATCH_ITEMS_MAX, 1]);
+        assert_eq!(sizes(&[5, 5, 5, 13, 1].map(|mib| "x".repeat(mib << 20))), [2, 1, 1, 1]);
+    }
+}

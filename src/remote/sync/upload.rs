@@ -1,0 +1,153 @@
+//! Sends the changes of `apply`, and the baselines of unchanged configs, to the server.
+
+use super::batch::{self, Unsupported};
+use super::plan::{Action, Owner};
+use super::report::Report;
+use super::workspace::{Item, Workspace};
+use super::{download, read_planned};
+use crate::args::Apply;
+use crate::client::Session;
+use crate::config::{api, new_metadata};
+use crate::error::Error;
+use crate::output::note;
+use nacre_shards::limits::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX};
+
+/// Performs the planned writes, or only checks them in a dry run.
+pub fn changes(
+    session: &Session,
+    workspace: &mut Workspace,
+    apply: &Apply,
+    report: &mut Report,
+) -> Result<(), Error> {
+    let (unsupported, comment) = (workspace.unsupported, apply.comment.as_deref());
+    let source = if unsupported.is_none() { &*workspace.source } else { "" };
+    let mut items: Vec<_> = workspace.items.iter_mut().filter(|it| it.action.is_write()).collect();
+    // In several batches, a renamed config exists under its new name before the old one is deleted.
+    items.sort_by_key(|item| item.action == Action::Delete);
+    let encoded = encode(session, &mut items, comment)?;
+    let batches = batch::split(&encoded);
+    let no_batches = unsupported.filter(|it| *it != Unsupported::Database);
+    note_if_not_atomic(items.len(), batches.len(), no_batches);
+    let is_atomic = no_batches.is_none() && batches.len() == 1;
+    if unsupported != Some(Unsupported::Release) && (apply.mode.dry_run || !is_atomic) {
+        let check = |encoded: &&[String]| batch::send(session, source, encoded, true);
+        batches.iter().try_for_each(check).map_err(|error| error.during("nothing was changed"))?;
+    }
+    if apply.mode.dry_run {
+        items.iter().for_each(|item| report.add(item));
+        return Ok(());
+    }
+    let mut written = |item: &mut Item| {
+        item.set_synchronized(item.versions.file.clone());
+        report.add(item);
+    };
+    if no_batches.is_some() {
+        return items
+            .into_iter()
+            .try_for_each(|item| write_single(session, item, comment).map(|()| written(item)));
+    }
+    let (mut rest, group) = (&mut items[..], apply.changes.scope.group.as_deref());
+    for encoded in batches {
+        let items;
+        (items, rest) = rest.split_at_mut(encoded.len());
+        match batch::send(session, source, encoded, false) {
+            // An attempt whose response was lost may have succeeded.
+            Err(Error::Conflict(_)) if batch::is_applied(session, group, items) => {}
+            Err(error @ Error::Unavailable(_)) => {
+                return Err(error.during("the batch was applied either completely or not at all"));
+            }
+            result => result.map_err(|error| error.during("the batch was rejected"))?,
+        }
+        items.iter_mut().for_each(|item| written(item));
+    }
+    Ok(())
+}
+
+/// Reads the configs that are replaced, because a publish also replaces their metadata.
+fn encode(
+    session: &Session,
+    items: &mut [&mut Item],
+    comment: Option<&str>,
+) -> Result<Vec<String>, Error> {
+    let mut encoded = Vec::new();
+    download(session, items, |item, current| {
+        current.inspect(|config| config.warn_about_grays());
+        let metadata = current.map_or_else(|| new_metadata(&item.key), |it| it.metadata.clone());
+        encoded.push(match item.content {
+            Some(_) => batch::encode(item, "publish", Some((&metadata, comment))),
+            None => batch::encode(item, "delete", None),
+        });
+        Ok(())
+    })?;
+    Ok(encoded)
+}
+
+fn note_if_not_atomic(changes: usize, batches: usize, no_batches: Option<Unsupported>) {
+    match no_batches {
+        Some(Unsupported::Release) if changes > 0 => note(
+            "warning: the server is an earlier release, so configs are published one at a time, \
+             and permissions and quotas are not checked first",
+        ),
+        Some(cause) if changes > 1 => note(&format!(
+            "warning: {}, so configs are published one at a time, not atomically",
+            cause.reason()
+        )),
+        None if batches > 1 => note(&format!(
+            "warning: {changes} changes are too large for one atomic batch ({BATCH_ITEMS_MAX} \
+             configs, {} MiB), so they are applied in {batches} batches",
+            BATCH_BYTES_MAX >> 20
+        )),
+        _ => {}
+    }
+}
+
+fn write_single(session: &Session, item: &Item, comment: Option<&str>) -> Result<(), Error> {
+    // It is the only check before a deletion, which has no compare-and-set.
+    let current = read_planned(session, item)?;
+    let Some(content) = &item.content else { return api::delete(session, &item.key) };
+    let metadata = current.map_or_else(|| new_metadata(&item.key), |config| config.metadata);
+    api::publish(session, &item.key, content, &metadata, item.versions.server.as_deref(), comment)
+}
+
+/// Records the configs that already equal their files, and claims those without an owner, or all
+/// with `force`. Also removes the baselines of configs that are gone from both sides.
+pub fn unchanged(session: &Session, workspace: &Workspace, force: bool) {
+    let unchanged = workspace.items.iter().filter(|item| item.action == Action::Unchanged);
+    let outdated = unchanged.filter_map(|item| {
+        let versions = &item.versions;
+        let claims = versions.file.is_some()
+            && match versions.owner {
+                Owner::None => true,
+                Owner::Other(_) => force,
+                Owner::This => false,
+            };
+        (claims || versions.baseline != versions.file).then_some((item, claims))
+    });
+    record(session, workspace, &outdated.collect::<Vec<_>>());
+}
+
+/// Records the server's versions as baselines. Each group has its own batches, because a user may
+/// have read-only groups. A missing baseline causes a conflict, never an overwrite, so a failure is
+/// only a warning.
+pub fn record(session: &Session, workspace: &Workspace, items: &[(&Item, bool)]) {
+    if workspace.unsupported.is_some() {
+        return;
+    }
+    let (mut failed, mut first_error) = (0, None);
+    for group in items.chunk_by(|one, other| one.0.key.group == other.0.key.group) {
+        let encode = |(item, claims): &(&Item, bool)| {
+            batch::encode(item, if *claims { "claim" } else { "keep" }, None)
+        };
+        for encoded in batch::split(&group.iter().map(encode).collect::<Vec<_>>()) {
+            // A server that is unavailable would let every further request time out.
+            let is_sent = !matches!(first_error, Some(Error::Unavailable(_)))
+                && batch::send(session, &workspace.source, encoded, false)
+                    .map_err(|error| first_error.get_or_insert(error))
+                    .is_ok();
+            failed += if is_sent { 0 } else { encoded.len() };
+        }
+    }
+    if let Some(error) = first_error {
+        note(&format!("warning: the baselines of {failed} configs were not recorded: {error}"));
+    }
+}

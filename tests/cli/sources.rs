@@ -1,0 +1,195 @@
+//! Baselines on the server: drift in fresh checkouts, several sources, and atomic applies.
+
+use crate::cli::support::{Cli, assert_contains, request, start};
+use nacre_shards::limits::BATCH_ITEMS_MAX;
+use nacre_testkit::http;
+use nacre_testkit::server::{Directory, Server};
+use serde_json::{Value, json};
+use std::fs;
+
+/// Replaces a directory with these files of group `G`, as a pipeline's checkout does.
+fn checkout(cli: &Cli, directory: &str, files: &[(&str, &str)]) {
+    if cli.path(directory).exists() {
+        fs::remove_dir_all(cli.path(directory)).unwrap();
+    }
+    files.iter().for_each(|(name, content)| cli.write(&format!("{directory}/G/{name}"), content));
+}
+
+fn names(cli: &Cli) -> Value {
+    cli.json("config list").as_array().unwrap().iter().map(|it| it["dataId"].clone()).collect()
+}
+
+/// The arguments of the command that a conflict message suggests.
+fn suggested(message: &str, command: &str) -> String {
+    let line = message.lines().find(|line| line.contains(command)).expect(message);
+    line.trim().strip_prefix("nacre ").expect(line).to_owned()
+}
+
+#[test]
+fn a_fresh_checkout_does_not_revert_a_hot_fix() {
+    let (mut server, cli) = start();
+    checkout(&cli, "d", &[("a", "20"), ("b", "1"), ("c", "1")]);
+    cli.ok("config apply d");
+    cli.put("a -g G", "200");
+    cli.ok("config delete c -g G");
+    let (data, home) = (server.home().join("data"), Directory::new("restored"));
+    cli.ok(&format!("backup backup --data {}", data.display()));
+    cli.ok(&format!("restore backup --data {}", home.path().join("data").display()));
+    server.kill();
+    server.start_again();
+    let restored = Server::start_in(home, &[], &[]);
+    let pipelines = [&server, &restored].map(|it| cli.with("NACRE_SERVER", &it.address()));
+    for (cli, resolution) in pipelines.iter().zip(["config pull", "config apply"]) {
+        checkout(cli, "d", &[("a", "20"), ("b", "2"), ("c", "1")]);
+        let diff: Value =
+            serde_json::from_str(&cli.exits(1, "config diff d --json").stdout).unwrap();
+        let changes = diff["changes"].as_array().unwrap().iter();
+        let changes: Value =
+            changes.map(|it| json!([it["action"], it["changedOnServer"]])).collect();
+        assert_eq!(changes, json!([["conflict", true], ["update", false], ["conflict", true]]));
+        let message = cli.exits(5, "config apply d").stderr;
+        assert_contains(&message, "G/a: changed on the server");
+        assert_contains(&message, "G/c: deleted on the server");
+        assert_eq!([cli.get("a -g G"), cli.get("b -g G")], ["200", "1"]);
+        cli.ok(&suggested(&message, &format!("nacre {resolution}")));
+        fs::remove_dir_all(cli.path("d/.nacre")).unwrap();
+        cli.ok("config apply d");
+    }
+    let [adopted, overwritten] = &pipelines;
+    assert_eq!([adopted.get("a -g G"), adopted.get("b -g G")], ["200", "2"]);
+    assert_eq!((names(adopted), names(overwritten)), (json!(["a", "b"]), json!(["a", "b", "c"])));
+    assert_eq!(overwritten.get("a -g G"), "20");
+    checkout(&cli, "d", &[("a", "300"), ("b", "2")]);
+    assert_contains(&adopted.ok("config apply d"), "1 updated");
+}
+
+#[test]
+fn only_the_first_pull_records_baselines_on_the_server() {
+    let (_server, cli) = start();
+    cli.put("a -g G", "1");
+    checkout(&cli, "d", &[("a", "2")]);
+    cli.exits(1, "config diff d");
+    cli.fails(5, "config apply d", "not applied or pulled by this source");
+    checkout(&cli, "d", &[]);
+    cli.ok("config pull d");
+    checkout(&cli, "d", &[("a", "2")]);
+    cli.ok("config apply d");
+
+    cli.put("a -g G", "hot fix");
+    cli.put("foreign -g G", "1");
+    cli.ok("config pull d");
+    // The pulled files were not committed.
+    checkout(&cli, "d", &[("a", "2")]);
+    cli.fails(5, "config apply d --prune", "G/a: changed on the server");
+    cli.ok("config apply d --prune --force");
+    assert_eq!(names(&cli), json!(["a", "foreign"]));
+}
+
+#[test]
+fn prune_deletes_only_the_configs_of_its_source() {
+    let (server, cli) = start();
+    let clone = |directory: &str, url: &str, files: &[(&str, &str)]| {
+        cli.write(&format!("{directory}/.git/config"), format!("[remote \"origin\"]\nurl = {url}"));
+        checkout(&cli, &format!("{directory}/configs"), files);
+    };
+    clone("one", "git@host:one.git", &[("a", "1"), ("b", "1"), ("shared", "1")]);
+    clone("two", "git@host:two.git", &[("x", "1"), ("shared", "1")]);
+    cli.ok("config apply one/configs");
+    cli.ok("config apply two/configs --prune");
+    cli.put("com.acme.Orders -g mapping", "orders");
+    let mcp = r#"{"name":"orders","protocol":"stdio","versionDetail":{"version":"1.0.0"}}"#;
+    let create = http::request(&server, "POST", "/nacos/v3/admin/ai/mcp");
+    create.form(&[("serverSpecification", mcp)]).send_ok();
+
+    clone("two", "git@host:two.git", &[("x", "1"), ("a", "2")]);
+    cli.fails(5, "config apply two/configs", "last applied by source host/one/configs");
+    fs::remove_file(cli.path("two/configs/G/a")).unwrap();
+    assert_contains(&cli.ok("config apply two/configs --prune"), "keep G/shared (belongs to");
+    clone("job", "https://ci:secret@host/one", &[("a", "2"), ("shared", "1")]);
+    // As an earlier release has pulled it.
+    cli.write("job/configs/nacre-ai-record/mcp.orders.json", "{}");
+    cli.exits(1, "config diff job/configs --prune");
+    assert_contains(&cli.ok("config apply job/configs --prune --force"), "1 updated, 1 deleted");
+    request(&server, "GET", "/v3/admin/ai/mcp?mcpName=orders");
+    cli.ok("config pull all");
+    let groups = fs::read_dir(cli.path("all")).unwrap().map(|it| it.unwrap().file_name());
+    assert_eq!(groups.filter(|name| name != ".nacre").count(), 2);
+    assert_eq!(fs::read_dir(cli.path("all/G")).unwrap().count(), 3);
+}
+
+#[test]
+fn a_source_is_recognized_by_its_name_or_its_files() {
+    let (_server, cli) = start();
+    checkout(&cli, "first", &[("a", "1"), ("b", "1"), ("c", "1")]);
+    cli.ok("config apply first");
+    checkout(&cli, "second", &[("a", "1"), ("b", "2")]);
+    cli.fails(0, "config apply second --prune", "as a copy of source");
+    assert_eq!((names(&cli), cli.get("b -g G")), (json!(["a", "b"]), "2".into()));
+    // The first copy has not seen that change.
+    cli.fails(5, "config apply first", "G/b: changed on the server by another checkout");
+    for (directory, content) in [("third", "1"), ("fourth", "2")] {
+        checkout(&cli, directory, &[("x", content)]);
+        cli.ok(&format!("config apply {directory} --source named --prune"));
+    }
+    assert_eq!(names(&cli), json!(["a", "b", "x"]));
+}
+
+#[test]
+fn a_denied_group_publishes_nothing() {
+    let server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
+    request(&server, "POST", "/v3/auth/user/admin?password=made-up-123");
+    let cli = Cli::new(&server.address()).with("NACRE_PASSWORD", "made-up-123");
+    let token = cli.ok("login --user nacos");
+    for target in [
+        "user?username=ci&password=made-up-123",
+        "role?username=ci&role=deploy",
+        "permission?role=deploy&resource=public:*:*&action=r",
+        "permission?role=deploy&resource=public:A:*&action=rw",
+    ] {
+        request(&server, "POST", &format!("/v3/auth/{target}&accessToken={}", token.trim()));
+    }
+    let (admin, ci) = (cli.with("NACRE_USER", "nacos"), cli.with("NACRE_USER", "ci"));
+    cli.write("d/A/a", "1");
+    cli.write("d/B/b", "1");
+    for line in ["config apply d --dry-run", "config apply d"] {
+        ci.fails(4, line, "failed to write B/b: user ci does not have the required permission");
+    }
+    assert_eq!(names(&ci), json!([]));
+    // An unchanged file needs no write permission.
+    admin.put("b -g B", "1");
+    ci.fails(0, "config apply d", "the baselines of 1 configs were not recorded");
+    assert_eq!(names(&ci), json!(["a", "b"]));
+}
+
+#[test]
+fn a_directory_that_exceeds_one_batch_is_checked_first() {
+    let server = Server::start_with(&["-D", "maxContent=10"]);
+    let cli = Cli::new(&server.address());
+    (0..BATCH_ITEMS_MAX).for_each(|number| cli.write(&format!("d/G/{number}"), "1"));
+    cli.write("d/G/last", "rejected by the server");
+    cli.fails(2, "config apply d", "G/last: invalid content");
+    assert_eq!(names(&cli), json!([]));
+    cli.write("d/G/last", "1");
+    cli.fails(0, "config apply d", "too large for one atomic batch");
+    assert_eq!(cli.ok("config diff d"), "");
+}
+
+#[test]
+fn below_cluster_version_4_apply_says_what_it_cannot_do() {
+    let mut server = Server::start_with(&["-D", "nacre.cluster.max-version=3"]);
+    let cli = Cli::new(&server.address());
+    checkout(&cli, "d", &[("a", "1"), ("b", "1")]);
+    cli.fails(0, "config apply d", "one at a time, not atomically");
+    checkout(&cli, "d", &[("a", "2"), ("b", "1")]);
+    cli.fails(1, "config diff d", "drift cannot be detected");
+    cli.fails(0, "config apply d", "may overwrite changes on the server in:\n  G/a");
+
+    // After the upgrade, the state file is the baseline until an apply has recorded one.
+    server.kill();
+    server.leave_out("nacre.cluster.max-version");
+    server.start_again();
+    cli.write("d/G/a", "3");
+    assert_eq!(cli.exits(0, "config apply d").stderr, "");
+    checkout(&cli, "d", &[("a", "4"), ("b", "2")]);
+    assert_contains(&cli.ok("config apply d"), "2 updated");
+}
