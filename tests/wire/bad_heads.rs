@@ -161,7 +161,8 @@ fn long_bodies_are_refused_where_contents_may_be_long() {
     let mut content = b"content=".to_vec();
     content.resize(content.len() + LARGE_BYTES, b'x');
     for row in rows().iter().filter(|row| takes_content(row, methods(row.verb)[0])) {
-        if row.path.ends_with("/import") {
+        // These take no form field `content`.
+        if row.path.ends_with("/import") || row.path.ends_with("/batch") {
             continue;
         }
         // A review compares texts, so it takes shorter ones.
