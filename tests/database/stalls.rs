@@ -60,11 +60,14 @@ pub fn changes_arrive_during_and_after_a_table_lock(engine: &mut Engine) {
 }
 
 pub fn an_sql_edit_moves_no_listener_backwards(engine: &mut Engine) {
-    // Each of the last rows fills a page, so a pass over the table takes several polls.
-    for number in 0..6 {
-        nacos::add(engine, "", &format!("c{number}"), "old");
-    }
-    engine.sql("UPDATE config_info SET content = REPEAT('x', 4200000) WHERE data_id > 'c1'");
+    nacos::add(engine, "", "c0", "old");
+    nacos::add(engine, "", "c1", "old");
+    // With 2,025 more rows, a pass over the table takes three polls.
+    engine.sql(
+        "INSERT INTO config_info (data_id, group_id, tenant_id, content) \
+         WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 45) \
+         SELECT CONCAT(a.i, '-', b.i), 'g', 'dev', 'x' FROM n a, n b",
+    );
     let node = node(engine, &[]);
     // The client has seen each edit on another node. `c1` makes the node respond.
     let listen = |md5: &str| {

@@ -266,17 +266,19 @@ impl<'a> Writer<'a> {
                 gray,
             };
             self.add_history(&revision)?;
-            let (name, mut needs_copy) = (gray.map(|(name, _)| name), other != tenant);
+            let (name, mut copy_id) = (gray.map(|(name, _)| name), Some(row.id));
             for (slot, old, gray) in there.variants().filter(|(it, ..)| it.gray.as_deref() == name)
             {
-                needs_copy &= slot.tenant == tenant;
-                if slot.tenant != tenant || old.md5 != row.md5 {
+                if slot.tenant != tenant {
+                    copy_id = (old.md5 == row.md5).then_some(slot.id);
+                }
+                if old.md5 != row.md5 {
                     self.archive(&slot.tenant, old, gray, row.operation, &row.source_ip)?;
                 }
             }
-            if needs_copy {
+            if let Some(id) = copy_id.filter(|_| other != tenant) {
                 let by = [&*row.source_ip, COPIER];
-                self.add_history(&Revision { tenant: other, by, comment: "", ..revision })?;
+                self.add_history(&Revision { id, tenant: other, by, comment: "", ..revision })?;
             }
         }
         Ok(())
