@@ -244,12 +244,14 @@ impl Side {
     /// # Errors
     /// See [`super::http::Http::json`].
     pub fn service(&self, name: &ServiceName) -> Result<Option<Service>, Fault> {
-        let Some(service) = self.settings(name)? else { return Ok(None) };
-        let mut instances = Vec::new();
-        for cluster in &service.clusters {
-            let listed = self.instances_of(name, Some(&cluster.name))?;
-            instances.extend(listed.into_iter().map(|it| service.with_manual_health(it)));
+        // nacre's list of instances shows all as healthy below the protection threshold.
+        let is_whole = self.is_nacre() && self.generation == Generation::Third;
+        let Some(mut service) = self.service_detail(name, is_whole)? else { return Ok(None) };
+        let mut listed = std::mem::take(&mut service.instances);
+        for cluster in service.clusters.iter().filter(|_| !is_whole) {
+            listed.extend(self.instances_of(name, Some(&cluster.name))?);
         }
+        let instances = listed.into_iter().map(|it| service.with_manual_health(it)).collect();
         Ok(Some(Service { instances, ..service }))
     }
 
@@ -258,14 +260,22 @@ impl Side {
     /// # Errors
     /// See [`super::http::Http::json`].
     pub fn settings(&self, name: &ServiceName) -> Result<Option<Service>, Fault> {
+        self.service_detail(name, false)
+    }
+
+    fn service_detail(&self, name: &ServiceName, is_whole: bool) -> Result<Option<Service>, Fault> {
         let grouped = name.grouped();
-        let value = match self.get(DETAIL, &self.service_named(name, &grouped)) {
+        let mut pairs = self.service_named(name, &grouped);
+        pairs.extend(is_whole.then_some(("withInstances", "true")));
+        let value = match self.get(DETAIL, &pairs) {
             Err(fault) if is_unknown(&fault) => return Ok(None),
             value => value?,
         };
         let settings = if value["service"].is_object() { &value["service"] } else { &value };
         let listed = value["clusters"].as_array().into_iter().flatten();
         let mapped = value["clusterMap"].as_object().into_iter().flat_map(|map| map.values());
+        let hosts = mapped.clone().filter(|_| is_whole).flat_map(|it| rows(it, &["hosts"]));
+        let instances = hosts.map(Instance::of).collect();
         let clusters: Vec<Cluster> = listed.chain(mapped).map(cluster).collect();
         let selector = said(&settings["selector"]);
         Ok(Some(Service {
@@ -274,7 +284,7 @@ impl Side {
             metadata: metadata(&settings["metadata"]),
             selector: if selector["type"] == "label" { selector } else { Value::Null },
             clusters,
-            instances: Vec::new(),
+            instances,
         }))
     }
 

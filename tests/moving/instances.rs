@@ -47,7 +47,7 @@ fn create_unchecked(server: &Server) {
 
 fn in_sync(bridge: &Bridge, copies: usize) {
     until("all is in sync", || {
-        let is_written = bridge.log().matches(": create on the").count() >= copies;
+        let is_written = bridge.log().matches(": create on the new server\n").count() >= copies;
         let status = bridge.status();
         is_written && status["configs_differ"] == 0 && status["without_baseline"] == 0
     });

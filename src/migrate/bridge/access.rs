@@ -141,8 +141,11 @@ pub fn write(
             // The health check of a new service is part of what clients read.
             if target.settings(name)?.is_none()
                 && let Some(service) = origin.service(name)?
+                && let Err(fault) = copy_services::copy_settings(target, &service, None)
             {
-                copy_services::copy_settings(target, &service, None)?;
+                // The write of another instance of the batch may have created it.
+                let there = target.settings(name)?.ok_or(fault)?;
+                copy_services::copy_settings(target, &service, Some(&there))?;
             }
             target.replace_persistent(name, instance, is_forced)
         }
