@@ -6,6 +6,7 @@ mod addresses;
 mod agentspec;
 mod cluster;
 mod import;
+mod isolation;
 mod lifecycle;
 mod mcp;
 mod module;

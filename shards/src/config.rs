@@ -6,6 +6,7 @@ pub mod details;
 pub mod entry;
 pub mod function_mode;
 pub mod gray;
+pub mod layout;
 pub mod md5;
 pub mod names;
 pub mod rules;

@@ -19,6 +19,7 @@ pub mod kinds;
 pub mod locks;
 pub mod namespace;
 pub mod naming;
+pub mod ownership;
 pub mod question;
 mod record;
 pub mod services;

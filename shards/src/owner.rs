@@ -33,6 +33,7 @@ mod retention;
 mod settings;
 pub mod unsaved;
 
+use crate::budget::quota::account;
 use crate::budget::usage::Ledger;
 use crate::counts::ServiceCounts;
 use crate::key::{ClientKey, Core, Home, Map, ServiceKey};
@@ -344,7 +345,7 @@ impl OwnerState {
         let asked = self.checks.has_clients().then(|| asking::asking(service, publisher));
         let earlier = self.events.earlier(service, publisher);
         let old = service.publishers.get(publisher).map(|old| old.footprint(key));
-        self.ledger.add(key.namespace(), publication.footprint(key) - old.unwrap_or_default());
+        self.ledger.add(account(key), publication.footprint(key) - old.unwrap_or_default());
         let put = service.publishers.put(publisher, publication, &self.hasher);
         if let Some(distro) = &mut self.distro
             && (put != Put::Same || version != 0)
@@ -399,7 +400,7 @@ impl OwnerState {
     fn take(&mut self, now: Now, id: ServiceId, publisher: ClientKey, cause: Cause) {
         let Some(service) = self.services.get(id) else { return };
         let Some((version, publication)) = service.publishers.versioned(publisher) else { return };
-        self.ledger.add(service.key.namespace(), -publication.footprint(&service.key));
+        self.ledger.add(account(&service.key), -publication.footprint(&service.key));
         let earlier = self.events.earlier(service, publisher);
         let asked = self.checks.has_clients().then(|| asking::asking(service, publisher));
         let Some(instances) = service.publishers.withdraw(publisher, &self.hasher) else { return };

@@ -58,7 +58,7 @@ async fn version_meta(cx: &Context) -> Result<Response> {
 }
 
 fn index_key(record: &Record) -> Key {
-    Key::new(layout::index_group(GROUP_PREFIX, &record.name), "agentspec_index.json")
+    layout::index_key(AgentSpec::KIND, &record.name)
 }
 
 fn resource_data_id(id: &str) -> String {

@@ -24,6 +24,7 @@ mod route;
 mod search;
 mod settings;
 mod skill;
+mod storage;
 mod store;
 mod version;
 
@@ -63,6 +64,7 @@ fn routes() -> Vec<Route> {
         agentspec::routes(),
         search::routes(),
         import::routes(),
+        storage::routes(),
         registry::routes(),
     ];
     tables.into_iter().flatten().collect()

@@ -16,8 +16,9 @@ pub use routes::{parse_tags, routes, summary};
 
 use crate::record::{LATEST, Record, Scope, Version};
 use crate::store::{File, FixedService, Key, Service, Store};
-use crate::{Action, Context, Error, Result, metrics, naming};
-use nacre_shards::config::search::{AI_CONTENT_GROUP, AI_RECORD_GROUP};
+use crate::{Action, Context, Error, Result, metrics};
+use nacre_shards::config::class::{AI_CONTENT_GROUP, AI_RECORD_GROUP};
+use nacre_shards::config::layout::resource_key;
 use nacre_shards::message::answer::Reason;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -289,11 +290,7 @@ fn check_name<T: ResourceType>(name: &str) -> Result<()> {
 
 /// The common start of the data IDs of a resource's record and blobs.
 fn key_prefix<T: ResourceType>(name: &str) -> String {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
-    match name.len() <= 128 && name.bytes().all(is_plain) {
-        true => format!("{}.{name}.", T::KIND),
-        false => format!("{}.sha256:{}.", T::KIND, naming::sha256_hex(name.as_bytes())),
-    }
+    format!("{}.", resource_key(T::KIND, name))
 }
 
 fn record_key<T: ResourceType>(name: &str) -> Key {
@@ -310,8 +307,7 @@ fn unreadable(namespace: &str, key: &Key, reason: &str) -> Error {
     metrics::unreadable();
     tracing::warn!(target: "nacre::ai", namespace, %group, %data_id, reason, "unreadable config");
     Error::internal(format!(
-        "config {data_id} in group {group} is unreadable ({reason}); restore it from its history \
-         or a backup"
+        "config {data_id} in group {group} is unreadable ({reason}); restore it from a backup"
     ))
 }
 

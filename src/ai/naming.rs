@@ -1,12 +1,8 @@
-//! Hexadecimal digests, and Nacos' encoding of names in groups.
+//! Hexadecimal digests.
 
 use md5::Md5;
+use nacre_shards::config::layout::hex_digits;
 use sha2::{Digest, Sha256};
-
-fn hex_digits(bytes: &[u8]) -> String {
-    let digit = |nibble: u8| char::from(b"0123456789abcdef"[usize::from(nibble)]);
-    bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect()
-}
 
 pub fn md5_hex(bytes: &[u8]) -> String {
     hex_digits(&Md5::digest(bytes))
@@ -14,9 +10,4 @@ pub fn md5_hex(bytes: &[u8]) -> String {
 
 pub fn sha256_hex(bytes: &[u8]) -> String {
     hex_digits(&Sha256::digest(bytes))
-}
-
-/// The encoding of prompt, skill and agent spec names and versions.
-pub fn hex(text: &str) -> String {
-    format!("enc.{}", hex_digits(text.as_bytes()))
 }

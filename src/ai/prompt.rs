@@ -97,7 +97,7 @@ pub fn routes() -> Vec<Route> {
 
 /// The config with the latest version, for clients that read prompts as configs.
 fn mirror_key(record: &Record) -> Key {
-    Key::new("nacos-ai-prompt", layout::data_id(&format!("{}.json", record.name)))
+    layout::index_key(Prompt::KIND, &record.name)
 }
 
 impl ResourceType for Prompt {

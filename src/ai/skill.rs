@@ -60,7 +60,7 @@ async fn search(cx: &Context) -> Result<Response> {
 }
 
 fn index_key(record: &Record) -> Key {
-    Key::new(layout::index_group(GROUP_PREFIX, &record.name), "skill_index.json")
+    layout::index_key(Skill::KIND, &record.name)
 }
 
 impl ResourceType for Skill {

@@ -1,7 +1,7 @@
 //! The registry's access to configs. Services are in `store/services.rs`.
 //!
 //! Reads use this node's tables. Writes go through the core's shard like those of the config API,
-//! so quotas, the memory budget, history, audit records and the external database apply.
+//! so quotas, the memory budget, audit records and the external database apply.
 
 mod services;
 
@@ -12,7 +12,9 @@ use nacre_api::http_api::extension::Backend;
 use nacre_proto::code::Code;
 use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
 use nacre_proto::text::Pairs;
+use nacre_shards::config::class::is_internal_group;
 use nacre_shards::config::entry::{Entry, Variant};
+use nacre_shards::config::names::Names;
 use nacre_shards::durable::answer::Answer as Decision;
 use nacre_shards::durable::command::Scope;
 use nacre_shards::key::ConfigName;
@@ -135,7 +137,7 @@ impl Store {
     /// The entry of a config. It can be sent to another thread without copying the content.
     pub fn entry(&self, namespace: &str, key: &Key) -> Option<Arc<Entry>> {
         let name = ConfigName { data_id: &key.data_id, group: &key.group, namespace };
-        name.fits().then(|| self.backend.tables.get(name))?
+        name.fits().then(|| self.backend.tables.get_any(name))?
     }
 
     fn read<T>(&self, namespace: &str, key: &Key, read: impl FnOnce(&Variant) -> T) -> Option<T> {
@@ -159,13 +161,18 @@ impl Store {
         self.read(namespace, key, |formal| formal.details().tags.to_owned())
     }
 
+    fn names(&self, group: &str) -> Arc<Names> {
+        let tables = &self.backend.tables;
+        if is_internal_group(group) { tables.internal_names() } else { tables.names() }
+    }
+
     /// The configs of a group, sorted by data ID.
     pub fn list(&self, namespace: &str, group: &str) -> Vec<Key> {
         self.list_prefix(namespace, group, "")
     }
 
     pub fn list_prefix(&self, namespace: &str, group: &str, prefix: &str) -> Vec<Key> {
-        let names = self.backend.tables.names();
+        let names = self.names(group);
         let range = names.beginning(namespace, group, prefix);
         let mut scan = names.scan(range.start);
         let next = |_| Some(Key::new(group, String::from_utf8_lossy(scan.step()?.data_id())));
@@ -174,7 +181,7 @@ impl Store {
 
     /// The namespaces that have configs in a group.
     pub fn namespaces(&self, group: &str) -> Vec<String> {
-        let names = self.backend.tables.names();
+        let names = self.names(group);
         let (mut found, mut index) = (Vec::new(), 0);
         while let Some(key) = names.get(index) {
             let namespace = key.name().namespace;
@@ -210,7 +217,7 @@ impl Store {
         let now = self.backend.authenticator.now();
         let caller = validate::config::Caller { client_ip: "", user: "", now };
         let (tables, rules) = (&self.backend.tables, self.backend.rules());
-        match validate::config::publish(&request, None, tables, rules, caller) {
+        match validate::config::registry_publish(&request, tables, rules, caller) {
             Ok(_) => Ok(()),
             Err(error) => Err(Error::invalid(format!("cannot store {name}: {}", error.text))),
         }
@@ -221,7 +228,7 @@ impl Store {
         let mut request = publish_request(namespace, file, file.content.clone());
         let md5 = if let Expect::Md5(md5) = expect { md5 } else { ABSENT_MD5 };
         request.cas_md5 = Some(md5.to_owned().into());
-        let call = ConfigCall::Publish { request: Box::new(request), by: self.by() };
+        let call = ConfigCall::RegistryPublish { request: Box::new(request), by: self.by() };
         self.decide(Call::Config(call)).await
     }
 
@@ -233,7 +240,7 @@ impl Store {
             tenant: Some(namespace.to_owned().into()),
             tag: None,
         };
-        let call = ConfigCall::Remove { request: Box::new(request), by: self.by() };
+        let call = ConfigCall::RegistryRemove { request: Box::new(request), by: self.by() };
         self.decide(Call::Config(call)).await
     }
 

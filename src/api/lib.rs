@@ -6,4 +6,5 @@ mod console;
 pub mod http_api;
 mod identity_names;
 pub mod local_admin;
+mod ownership;
 pub mod typed_api;

@@ -1,7 +1,7 @@
 //! The AI resources of a Nacos server that its configs and services do not carry.
 //!
 //! Nacos 3.0 and 3.1, and nacre, store the whole AI registry as configs and services, which the
-//! import copies like any others. From 3.2 on, Nacos keeps metadata in the tables `ai_resource` and
+//! import copies. From 3.2 on, Nacos keeps metadata in the tables `ai_resource` and
 //! `ai_resource_version`, and hides the contents from the config list. Only its AI API lists them.
 
 use super::http::{Fault, Method, Pair};
@@ -114,6 +114,20 @@ pub fn remainder<'a>(
     Ok(remainder)
 }
 
+/// The private MCP servers of a Nacos that has scopes.
+///
+/// # Errors
+/// A request fails.
+pub fn private_servers(side: &Side, namespace: &str) -> Result<Vec<Value>, Fault> {
+    if release(&side.version).is_none_or(|release| release < KINDS[0].since) {
+        return Ok(Vec::new());
+    }
+    let pairs = [("namespaceId", namespace), ("search", "blur"), ("scope", "PRIVATE")];
+    let mut servers = or_empty(list(side, "mcp/list", &pairs))?;
+    servers.retain(|server| server["scope"] != "PUBLIC");
+    Ok(servers)
+}
+
 impl Kind {
     fn compare(
         &self,
@@ -125,8 +139,7 @@ impl Kind {
         let resources = or_empty(list(source, &format!("{}/list", self.path), &all))?;
         if self.has_online_configs && !resources.is_empty() {
             remainder.notes.push(format!(
-                "owner, scope and labels of the {}s in namespace {namespace}: private ones become \
-                 public on the new server",
+                "labels of the {}s in namespace {namespace}, and the owners of public ones",
                 self.title
             ));
         }

@@ -4,14 +4,17 @@ use super::configs::{Name, Row};
 use super::http::Fault;
 use super::parallel;
 use super::side::{rows, text};
-use nacre_shards::config::search::{AI_CONTENT_GROUP, AI_RECORD_GROUP};
+use nacre_shards::config::class::{AI_CONTENT_GROUP, AI_RECORD_GROUP, ConfigClass};
+use nacre_shards::config::layout::{self, PROMPT_INDEX_GROUP, resource_key};
 use serde_json::Value;
-use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 
-const MCP_INDEX_GROUP: &str = "mcp-server-versions";
+pub const MCP_INDEX_GROUP: &str = "mcp-server-versions";
 const AGENT_INDEX_GROUP: &str = "agent";
-const PROMPT_INDEX_GROUP: &str = "nacos-ai-prompt";
+
+/// Why no resource is copied if the records of a server cannot be read.
+pub const UNAVAILABLE: &str =
+    "its scope is unknown; enable the AI registry of both servers, and log in as an administrator";
 
 /// The start of every group that the registry uses.
 const GROUP_PREFIXES: [&str; 6] =
@@ -46,6 +49,12 @@ pub fn is_registry_group(group: &str) -> bool {
     GROUP_PREFIXES.iter().any(|prefix| group.starts_with(prefix))
 }
 
+/// Whether the key alone does not rule out that a config belongs to a resource.
+pub fn may_be_part(Name { group, data_id, .. }: &Name) -> bool {
+    matches!(&**group, AGENT_INDEX_GROUP | "agent-version")
+        || !ConfigClass::from_key(group, data_id).is_user()
+}
+
 /// Whether a config decides which resources exist and who sees them, whatever its content is.
 pub fn is_reserved(name: &Name) -> bool {
     matches!(&*name.group, AI_RECORD_GROUP | MCP_INDEX_GROUP)
@@ -68,6 +77,8 @@ pub struct Layout {
     pub configs: BTreeMap<Name, Row>,
     /// The records and indexes that make a resource exist.
     pub roots: Vec<(Id, Name)>,
+    /// The records, including those of deleted resources.
+    pub records: BTreeMap<Id, Value>,
     /// The records of deleted resources.
     pub tombstones: BTreeSet<Name>,
     /// Deleted resources whose configs are still being removed.
@@ -136,37 +147,27 @@ impl Layout {
         let (kind, key) = id.split_once('.').unwrap_or((id, ""));
         let name = record["name"].as_str().unwrap_or(key);
         self.own(id, AI_CONTENT_GROUP, &format!("{id}."));
+        self.records.insert(id.to_owned(), record.clone());
         if is_tombstone(record) {
             self.tombstones.insert(config.clone());
             self.deleting.extend(record["pending"].is_object().then(|| id.to_owned()));
             return;
         }
         self.add_root(id, kind, name, config);
-        let prefix = match kind {
-            "mcp" => return self.own_mcp(id, name, &text(&record["extra"], &["id"])),
-            "prompt" => "prompt__",
-            "skill" => "skill_",
-            "agentspec" => "agentspec__",
-            _ => return,
-        };
+        if kind == "mcp" {
+            return self.own_mcp(id, name, &text(&record["extra"], &["id"]));
+        }
+        let Some(prefix) = layout::group_prefix(kind) else { return };
         for version in rows(record, &["versions"]) {
-            let group = format!("{prefix}{}__{}", hex(name), hex(&text(version, &["version"])));
-            self.own(id, &shorten(prefix, group, 128), "");
+            self.own(id, &layout::version_group(prefix, name, &text(version, &["version"])), "");
         }
-        if kind == "prompt" {
-            let key = format!("{name}.json");
-            let key = if is_plain(&key) && !key.starts_with("cipher-") { key } else { hex(&key) };
-            self.own(id, PROMPT_INDEX_GROUP, &shorten("", key, 255));
-        } else {
-            let key = if is_plain(name) && !name.contains("__") { name.into() } else { hex(name) };
-            let group = shorten(prefix, format!("{prefix}{key}"), 128);
-            self.own(id, &group, &format!("{kind}_index.json"));
-        }
+        let (group, data_id) = layout::index_key(kind, name);
+        self.own(id, &group, &data_id);
     }
 
     fn add_mcp_index(&mut self, config: &Name, index: &Value) {
         let name = index["name"].as_str().unwrap_or(&config.data_id);
-        let id = resource_id("mcp", name);
+        let id = resource_key("mcp", name);
         self.add_root(&id, "mcp", name, config);
         if let Some(mcp_id) = config.data_id.strip_suffix("-mcp-versions.json") {
             self.own_mcp(&id, name, mcp_id);
@@ -184,41 +185,11 @@ impl Layout {
     fn add_agent_index(&mut self, config: &Name, index: &Value) {
         let versions = rows(index, &["versionDetails"]);
         let Some(name) = index["name"].as_str().filter(|_| !versions.is_empty()) else { return };
-        let (id, encoded) = (resource_id("agent", name), &config.data_id);
+        let (id, encoded) = (resource_key("agent", name), &config.data_id);
         self.add_root(&id, "agent", name, config);
         self.own(&id, "agent-endpoints", &format!("{encoded}::"));
         for version in versions {
             self.own(&id, "agent-version", &format!("{encoded}-{}", text(version, &["version"])));
         }
-    }
-}
-
-fn resource_id(kind: &str, name: &str) -> Id {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
-    match name.len() <= 128 && name.bytes().all(is_plain) {
-        true => format!("{kind}.{name}"),
-        false => format!("{kind}.sha256:{}", digits(&Sha256::digest(name))),
-    }
-}
-
-fn is_plain(text: &str) -> bool {
-    let lower = text.to_ascii_lowercase();
-    text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-.:".contains(&byte))
-        && !lower.starts_with("enc.")
-        && lower.strip_prefix("sha256.").is_none_or(|digest| digest.len() != 64)
-}
-
-fn digits(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat()
-}
-
-fn hex(text: &str) -> String {
-    format!("enc.{}", digits(text.as_bytes()))
-}
-
-fn shorten(prefix: &str, key: String, bytes_max: usize) -> String {
-    match key.len() <= bytes_max {
-        true => key,
-        false => format!("{prefix}sha256.{}", digits(&Sha256::digest(key))),
     }
 }

@@ -12,6 +12,7 @@ mod instances;
 mod journal;
 mod lineage;
 pub mod options;
+mod resources;
 mod scanner;
 mod status;
 mod stored;

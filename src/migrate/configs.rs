@@ -1,8 +1,10 @@
 //! Configs of one side: lists, contents, gray releases, former versions; and publishing.
 
+use super::ai_storage::is_unavailable;
 use super::http::{Fault, Method, NO_CONTENT_MD5, Pair};
 use super::side::{Generation, PUBLIC, Paths, Side, rows, text};
 use nacre_node::hooks::encryption;
+use nacre_shards::config::class::{INTERNAL_GROUPS, is_internal_group};
 use nacre_shards::config::md5::Md5;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -12,7 +14,7 @@ use std::fmt;
 /// Configs on one page of a list. A page that is too large for one answer is asked for in halves.
 pub const PAGE_ROWS: usize = 200;
 
-const LIST: Paths<'_> = Paths { first: "/v1/cs/configs", third: "/v3/admin/cs/config/list" };
+pub const LIST: Paths<'_> = Paths { first: "/v1/cs/configs", third: "/v3/admin/cs/config/list" };
 const ONE: Paths<'_> = Paths { first: "/v1/cs/configs", third: "/v3/admin/cs/config" };
 const BETA: Paths<'_> = Paths { first: "/v1/cs/configs", third: "/v3/admin/cs/config/beta" };
 const HISTORY: Paths<'_> = Paths { first: "/v1/cs/history", third: "/v3/admin/cs/history/list" };
@@ -52,7 +54,7 @@ impl fmt::Display for Name {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Listing {
     Visible,
-    /// Also the groups in which nacre keeps its AI registry. Nacos ignores this.
+    /// Also the records, contents and encoded groups of the AI registry.
     WithInternal,
 }
 
@@ -208,15 +210,18 @@ impl Side {
     ) -> Result<(), E> {
         let (mut from, mut size) = (0, PAGE_ROWS);
         loop {
-            let (rows, total) = match self.listed_page(namespace, listing, from / size + 1, size) {
-                Err(fault) if fault.is_too_large() && size > 1 => {
-                    // The smaller pages begin where the larger one did.
-                    size = if size % 2 == 0 { size / 2 } else { 1 };
-                    continue;
-                }
-                page => page?,
-            };
+            let (mut rows, total) =
+                match self.listed_page(namespace, listing, from / size + 1, size) {
+                    Err(fault) if fault.is_too_large() && size > 1 => {
+                        // The smaller pages begin where the larger one did.
+                        size = if size % 2 == 0 { size / 2 } else { 1 };
+                        continue;
+                    }
+                    page => page?,
+                };
             let found = rows.len();
+            // An older nacre lists them here too.
+            rows.retain(|row| !self.is_nacre() || !is_internal_group(&row.name.group));
             if found > 0 {
                 page(rows, total)?;
             }
@@ -225,9 +230,19 @@ impl Side {
                 size = PAGE_ROWS;
             }
             if found == 0 || from as u64 >= total {
-                return Ok(());
+                break;
             }
         }
+        // Records come first, so the list has every content that one of them refers to.
+        for group in INTERNAL_GROUPS.iter().rev().filter(|_| listing == Listing::WithInternal) {
+            let rows = match self.internal_configs(namespace, group) {
+                // The callers that copy resources report it.
+                Err(fault) if is_unavailable(&fault) => break,
+                rows => rows?,
+            };
+            rows.chunks(PAGE_ROWS).try_for_each(|it| page(it.to_vec(), rows.len() as u64))?;
+        }
+        Ok(())
     }
 
     /// One page of configs, and how many there are in the namespace.
@@ -329,7 +344,7 @@ impl Side {
         Ok(page["totalCount"].as_u64().filter(|_| is_literal).unwrap_or(0))
     }
 
-    fn named<'a>(&self, name: &'a Name) -> [Pair<'a>; 3] {
+    pub(super) fn named<'a>(&self, name: &'a Name) -> [Pair<'a>; 3] {
         [("dataId", &*name.data_id), self.group(&name.group), self.tenant(&name.namespace)]
     }
 
@@ -350,6 +365,9 @@ impl Side {
     }
 
     fn detail(&self, name: &Name) -> Result<Option<Value>, Fault> {
+        if let Some(value) = self.internal_detail(name)? {
+            return found(Ok(value));
+        }
         let mut pairs = self.named(name).to_vec();
         if self.generation == Generation::First {
             pairs.push(("show", "all"));
@@ -362,6 +380,9 @@ impl Side {
     /// # Errors
     /// See [`super::http::Http::json`].
     pub fn beta(&self, name: &Name) -> Result<Option<(Config, String)>, Fault> {
+        if is_internal_group(&name.group) {
+            return Ok(None);
+        }
         let mut pairs = self.named(name).to_vec();
         if self.generation == Generation::First {
             pairs.push(("beta", "true"));
@@ -401,6 +422,17 @@ impl Side {
         replaces: Option<Md5>,
         beta: Option<&str>,
     ) -> Result<(), Fault> {
+        self.publish_at(ONE.of(self.generation), name, config, replaces, beta)
+    }
+
+    pub(super) fn publish_at(
+        &self,
+        path: &str,
+        name: &Name,
+        config: &Config,
+        replaces: Option<Md5>,
+        beta: Option<&str>,
+    ) -> Result<(), Fault> {
         let (tags, user) = match self.generation {
             Generation::First => ("config_tags", "src_user"),
             Generation::Third => ("configTags", "srcUser"),
@@ -428,7 +460,7 @@ impl Side {
         if config.server_md5.is_some() {
             headers.push(("nacre-verbatim", "true"));
         }
-        match self.http.json(Method::Post, ONE.of(self.generation), &pairs, &headers)? {
+        match self.http.json(Method::Post, path, &pairs, &headers)? {
             Value::Bool(false) => Err(Fault::rejected("the server rejected the content")),
             _ => Ok(()),
         }

@@ -4,6 +4,7 @@
 //! interrupted import has left, so the next one completes it.
 
 use super::ai_layout::{self, Id, Layout, Stage};
+use super::ai_storage::is_unavailable;
 use super::configs::{Config, Listing, Name, Row};
 use super::copy_configs::{Copied, Copier, Policy, STOPPED};
 use super::copy_services::{self, Writer};
@@ -13,6 +14,7 @@ use super::parallel;
 use super::services::ServiceName;
 use super::side::Side;
 use super::source::Source;
+use nacre_shards::config::class::{AI_RECORD_GROUP, is_internal_group};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -25,6 +27,12 @@ struct Resource {
     conflict: Option<String>,
     /// Set if the copy was skipped or has failed.
     is_abandoned: AtomicBool,
+}
+
+impl Resource {
+    fn has_record(&self) -> bool {
+        self.configs.iter().any(|row| Stage::new(&row.name) == Stage::Record)
+    }
 }
 
 /// The AI resources of one namespace.
@@ -62,11 +70,34 @@ impl Resources {
             all: BTreeMap::new(),
         };
         this.all = this.compare_configs();
+        this.check_scopes(source, target)?;
         let has_resources = !this.all.is_empty() || !this.target.roots.is_empty();
         if let Some(source) = source.server().filter(|_| has_resources) {
             this.compare_services(source, target, jobs)?;
         }
         Ok(this)
+    }
+
+    /// Leaves out the resources that would lose their scope.
+    fn check_scopes(&mut self, source: &Source, target: &Side) -> Result<(), Fault> {
+        if self.all.is_empty() {
+            return Ok(());
+        }
+        for side in source.server().into_iter().chain([target]) {
+            match side.internal_configs(&self.namespace, AI_RECORD_GROUP) {
+                Err(fault) if is_unavailable(&fault) => {
+                    let reason = format!("{}: {fault}", ai_layout::UNAVAILABLE);
+                    self.all.values_mut().for_each(|it| it.conflict = Some(reason.clone()));
+                }
+                result => drop(result?),
+            }
+        }
+        for (id, record) in self.source.records.iter().filter(|_| !target.is_nacre()) {
+            if let Some(resource) = self.all.get_mut(id).filter(|_| record["scope"] == "PRIVATE") {
+                resource.conflict = Some("it is private, and Nacos would publish it".to_owned());
+            }
+        }
+        Ok(())
     }
 
     fn compare_configs(&self) -> BTreeMap<Id, Resource> {
@@ -128,7 +159,9 @@ impl Resources {
     }
 
     pub fn omits_config(&self, name: &Name) -> bool {
-        self.source.tombstones.contains(name) || self.omits(&name.group, &name.data_id)
+        let is_orphan =
+            is_internal_group(&name.group) && self.owner(&name.group, &name.data_id).is_none();
+        is_orphan || self.source.tombstones.contains(name) || self.omits(&name.group, &name.data_id)
     }
 
     pub fn omits_service(&self, name: &ServiceName) -> bool {
@@ -202,7 +235,7 @@ impl Resources {
             match &result {
                 Ok(()) => {}
                 Err(fault) if fault.may_pass() => is_unreachable.store(true, Ordering::Relaxed),
-                Err(_) => roll_back(copier.target, &written)?,
+                Err(_) => roll_back(copier.target, &written, resource.has_record())?,
             }
             result.map(|()| written.len() as u64)
         });
@@ -228,7 +261,8 @@ impl Resources {
         written: &mut Vec<&'r Row>,
     ) -> Result<(), Fault> {
         let record = ai_layout::record_name(&self.namespace, id);
-        if resource.configs.iter().all(|row| row.name != record) {
+        let has_record = resource.has_record();
+        if !has_record {
             // No conditional write detects a record that was created since the comparison.
             let read = || Ok([copier.source.config(&record)?, copier.target.config(&record)?]);
             if copier.patiently(read)?.iter().flatten().any(|it| !is_tombstone(it)) {
@@ -237,9 +271,12 @@ impl Resources {
         }
         let mut write = |row: &'r Row| {
             let there = self.target.configs.get(&row.name);
-            if there.is_none_or(|it| it.md5 != row.md5)
-                && copier.patiently(|| copy_config(copier, row))?
-            {
+            let tombstone = there.filter(|_| self.is_tombstone(&row.name));
+            let copy = || {
+                let config = copier.source.config(&row.name)?;
+                copy_config(config, copier.target, row, tombstone, has_record)
+            };
+            if there.is_none_or(|it| it.md5 != row.md5) && copier.patiently(copy)? {
                 written.push(row);
             }
             Ok::<(), Fault>(())
@@ -271,32 +308,44 @@ fn is_tombstone(record: &Config) -> bool {
 }
 
 fn changed(name: &Name) -> Fault {
-    Fault::rejected(format!("config {name} changed during the import; run it again"))
+    Fault::rejected(format!("config {name} changed while it was copied; try again"))
 }
 
-/// Copies the compared content, without its history: an earlier record may be public. Returns
-/// false if the target has it already.
-fn copy_config(copier: &Copier<'_>, Row { name, md5, .. }: &Row) -> Result<bool, Fault> {
-    let config = copier.source.config(name)?;
+/// Writes `config`, if it is the listed `row` and the target still has `replaced`. Its history is
+/// not copied: an earlier record may be public. Returns false if the target has it already.
+///
+/// # Errors
+/// A request fails, or the config has changed on a server.
+pub fn copy_config(
+    config: Option<Config>,
+    target: &Side,
+    Row { name, md5, .. }: &Row,
+    replaced: Option<&Row>,
+    has_record: bool,
+) -> Result<bool, Fault> {
     let config = config.filter(|it| it.server_md5 == Some(*md5) || it.md5() == *md5);
     let config = config.ok_or_else(|| changed(name))?;
-    let replaces = match copier.target.config(name)? {
+    let replaces = match target.config(name)? {
         None => None,
         Some(there) if there.md5() == config.md5() => return Ok(false),
-        Some(there) if Stage::new(name) == Stage::Record && is_tombstone(&there) => {
-            there.server_md5
-        }
+        Some(there) if replaced.is_some_and(|row| row.md5 == there.md5()) => there.server_md5,
         Some(_) => return Err(changed(name)),
     };
-    copier.target.publish(name, &config, replaces, None).map(|()| true)
+    match has_record {
+        true => target.publish_part(name, &config, replaces).map(|()| true),
+        false => target.publish(name, &config, replaces, None).map(|()| true),
+    }
 }
 
 /// Removes the configs of a rejected resource in reverse order, unless a client has changed one.
-fn roll_back(target: &Side, written: &[&Row]) -> Result<(), Fault> {
+fn roll_back(target: &Side, written: &[&Row], has_record: bool) -> Result<(), Fault> {
     for row in written {
         if target.config(&row.name)?.is_some_and(|it| it.md5() != row.md5) {
             return Ok(());
         }
     }
-    written.iter().rev().try_for_each(|row| target.remove_config(&row.name))
+    written.iter().rev().try_for_each(|row| match has_record {
+        true => target.remove_part(&row.name),
+        false => target.remove_config(&row.name),
+    })
 }

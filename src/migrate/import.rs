@@ -453,6 +453,10 @@ impl Import<'_> {
         for namespace in &plan.new {
             isolate(&namespace.id, self.target.create_namespace(namespace).map(|()| Vec::new()))?;
         }
+        if self.source.server().is_some() {
+            // A new user owns nothing, so users precede their AI resources.
+            isolate("", Ok(plan.people.add_to(self.target, self.node.as_ref())?))?;
+        }
         let Plan { configs, .. } = plan;
         let total = configs.equal + configs.missing + configs.differing;
         let mut progress = Progress::new(self.clock, "configs", total);
@@ -471,7 +475,6 @@ impl Import<'_> {
                 let copied = copy_services::services(source, self.target, id, ai, jobs, writer);
                 isolate(id, copied.map(|(_, refused)| refused))?;
             }
-            refused.extend(plan.people.add_to(self.target, self.node.as_ref())?);
         }
         if policy == Policy::Overwrite {
             self.check_signal()?;

@@ -5,6 +5,7 @@
 
 mod ai;
 mod ai_layout;
+mod ai_storage;
 pub mod bridge;
 pub mod configs;
 mod copy_ai;

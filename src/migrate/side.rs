@@ -2,15 +2,13 @@
 
 use super::http::{Fault, Http, Method, Pair};
 use nacre_reconcile::ClusterId;
+use nacre_shards::budget::quota::AI_CLIENTS_NAMESPACE;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
 /// The default namespace, as 3.x and the naming of all versions call it. Configs of 1.x and 2.x
 /// have a blank one instead.
 pub const PUBLIC: &str = "public";
-
-/// The namespace in which nacre indexes the MCP endpoints of its HTTP clients. It is not migrated.
-const AI_CLIENTS: &str = "nacre-ai-clients";
 
 const LOGIN: Paths<'static> = Paths { first: "/v1/auth/users/login", third: "/v3/auth/user/login" };
 
@@ -112,8 +110,10 @@ impl Side {
         let listed =
             ["META-INF/services", "services"].iter().find_map(|key| names[key].as_object());
         let is_used = |names: &Value| names.as_array().is_some_and(|names| !names.is_empty());
-        let used =
-            listed.into_iter().flatten().filter(|(id, names)| *id != AI_CLIENTS && is_used(names));
+        let used = listed
+            .into_iter()
+            .flatten()
+            .filter(|(id, names)| *id != AI_CLIENTS_NAMESPACE && is_used(names));
         Ok(used.map(|(id, _)| id.clone()).collect())
     }
 

@@ -7,12 +7,13 @@ use crate::explain;
 use crate::http::{Method, Pair};
 use crate::output::{Output, count, note, table};
 use nacre_runtime::escape;
-use nacre_shards::config::search::{AI_CONTENT_GROUP, AI_RECORD_GROUP};
+use nacre_shards::config::class::{AI_CONTENT_GROUP, AI_RECORD_GROUP};
 use nacre_shards::key::PUBLIC;
 use nacre_shards::naming::check::{self, Params};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+const AI_STORAGE: &str = "/v3/admin/ai/storage/list";
 const NAMESPACE: &str = "/v3/console/core/namespace";
 
 /// The characters that the server rejects in a display name.
@@ -148,10 +149,15 @@ fn contents(session: &Session) -> Result<Option<String>, Error> {
     // The list of configs fails without the permission to read them, where the count would be 0.
     let listed = get("/v3/console/cs/history/configs")?;
     let listed = listed.as_array().map_or(&[][..], Vec::as_slice);
-    let in_group = |group: &str| listed.iter().filter(|it| it["groupName"] == group).count();
+    // Without access to the registry's storage, its records count as configs.
+    let in_group = |group| {
+        let pairs = [&pairs[..], &[("groupName", group)]].concat();
+        let page = session.client.call(|http| http.json(Method::Get, AI_STORAGE, &pairs, &[]));
+        page.ok().and_then(|page| page["totalCount"].as_u64()).unwrap_or(0) as usize
+    };
     let (ai_records, ai_contents) = (in_group(AI_RECORD_GROUP), in_group(AI_CONTENT_GROUP));
     let configs = find(session)?.map_or(0, |it| it.configs).max(listed.len());
-    let configs = configs - ai_records - ai_contents;
+    let configs = configs.saturating_sub(ai_records + ai_contents);
     let services = get("/v3/console/ns/service/list")?["totalCount"].as_u64().unwrap_or(0);
     let counts =
         [(configs, "config"), (ai_records, "AI registry record"), (services as usize, "service")];

@@ -29,7 +29,12 @@ fn every_route_requires_its_permission() {
         if operation.requirement != Requirement::Authentication {
             let writes = row.access.is_some_and(|(action, _)| action == Action::Write);
             assert!(is_denied(&stranger), "{method} {}", row.path);
-            assert_eq!(is_denied(&reader), writes, "{method} {}", row.path);
+            assert_eq!(
+                is_denied(&reader),
+                writes || row.path.starts_with(STORAGE),
+                "{method} {}",
+                row.path
+            );
         }
     }
 }

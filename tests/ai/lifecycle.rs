@@ -65,9 +65,23 @@ impl Prompt<'_> {
 
     /// The number of configs that hold its contents.
     pub fn blob_parts(&self) -> u64 {
-        let data_id = format!("prompt.{}.*", self.1);
-        let fields = [("groupName", "nacre-ai-content"), ("dataId", &data_id), ("search", "blur")];
-        self.0.get("/v3/admin/cs/config/list", &fields).data()["totalCount"].as_u64().unwrap()
+        let (prefix, mut count) = (format!("prompt.{}.", self.1), 0);
+        for number in 1.. {
+            let fields = [("groupName", "nacre-ai-content"), ("pageNo", &number.to_string())];
+            let page = self
+                .0
+                .get(&format!("{STORAGE}/list"), &[&fields[..], &[("pageSize", "500")]].concat())
+                .data();
+            let rows = page["pageItems"].as_array().unwrap();
+            count += rows
+                .iter()
+                .filter(|it| it["dataId"].as_str().unwrap().starts_with(&prefix))
+                .count();
+            if rows.len() < 500 {
+                break;
+            }
+        }
+        count as u64
     }
 }
 

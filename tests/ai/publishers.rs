@@ -71,6 +71,27 @@ fn servers_of_one_client_may_share_an_address() {
 }
 
 #[test]
+fn endpoints_count_against_the_quota_of_their_own_namespace() {
+    let node = Fixture::node(&["nacre.quota.instances=*=3"]);
+    let (admin, specification) = (node.admin(0), server("s", "1", "mcp-sse").to_string());
+    for (namespace, ports) in [("a", ["81", "82", "83", "84"]), ("b", ["81"; 4])] {
+        let name = [("namespaceId", namespace), ("mcpName", "s")];
+        admin
+            .post(
+                "/v3/client/ai/mcp",
+                &[&name[..], &[("serverSpecification", &specification)]].concat(),
+            )
+            .data();
+        for (index, port) in ports.into_iter().enumerate() {
+            let fields = [name, [("address", "127.0.0.1"), ("port", port)]].concat();
+            let reply = client(&admin, &format!("{namespace}{index}")).post(ENDPOINTS, &fields);
+            assert_eq!(reply.status == 200, index < 3, "{namespace} {index}: {reply:?}");
+            assert_eq!(reply.text().contains("instance quota"), index == 3, "{reply:?}");
+        }
+    }
+}
+
+#[test]
 fn endpoints_need_no_quorum() {
     let (mut cluster, name) = (Fixture::cluster(&[]), "alone");
     let http = client(&cluster.admin(0), "x");

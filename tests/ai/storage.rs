@@ -158,7 +158,7 @@ fn an_unrelated_config_is_neither_replaced_nor_removed() {
 }
 
 #[test]
-fn config_lists_hide_the_internal_groups_unless_asked() {
+fn config_lists_hide_the_encoded_groups_unless_asked() {
     let http = shared().admin(0);
     let namespace = ("namespaceId", "store-lists");
     let release = [namespace, ("version", "1"), ("template", "text")];
@@ -181,6 +181,5 @@ fn config_lists_hide_the_internal_groups_unless_asked() {
     {
         assert_eq!(groups(&[filter]), ["nacos-ai-prompt", "skill_tree"], "{filter:?}");
     }
-    assert_eq!(groups(&[("includeInternal", "true")]).len(), 5);
-    assert_eq!(groups(&[("groupName", "nacre-ai-record")]), ["nacre-ai-record"]);
+    assert_eq!(groups(&[("includeInternal", "true")]).len(), 3);
 }

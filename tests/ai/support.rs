@@ -13,6 +13,8 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 pub const PASSWORD: &str = "first-secret";
 
+pub const STORAGE: &str = "/v3/admin/ai/storage";
+
 pub type Fields<'a> = &'a [(&'a str, &'a str)];
 
 pub struct Fixture {
@@ -207,6 +209,10 @@ impl Http {
 
     /// The content of a config in the default namespace.
     pub fn config(&self, group: &str, data_id: &str) -> Option<String> {
+        if group.starts_with("nacre-ai-") {
+            let stored = self.get(STORAGE, &[("groupName", group), ("dataId", data_id)]).data();
+            return stored["content"].as_str().map(str::to_owned);
+        }
         let reply = self.get("/v1/cs/configs", &[("group", group), ("dataId", data_id)]);
         assert!(matches!(reply.status, 200 | 404), "{reply:?}");
         (reply.status == 200).then(|| reply.text().to_owned())
@@ -214,7 +220,12 @@ impl Http {
 
     pub fn set_config(&self, group: &str, data_id: &str, content: &str) {
         let fields = [("groupName", group), ("dataId", data_id), ("content", content)];
-        self.post("/v3/admin/cs/config", &fields).data();
+        if !group.starts_with("nacre-ai-") {
+            self.post("/v3/admin/cs/config", &fields).data();
+            return;
+        }
+        let md5 = self.get(STORAGE, &fields[..2]).data()["md5"].take();
+        self.with_header("casMd5", md5.as_str().unwrap_or("none")).post(STORAGE, &fields).data();
     }
 
     /// The value of a series in the node's metrics.

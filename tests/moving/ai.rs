@@ -1,7 +1,8 @@
 //! `nacre import` and the AI registry.
 
+use crate::moving::process;
 use crate::moving::recorded::Old;
-use crate::moving::support::{data, delete, import, post, post_with, put, until};
+use crate::moving::support::{data, delete, import, output, post, post_with, put, until};
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
@@ -89,13 +90,17 @@ fn configs(server: &Server) -> Vec<[String; 3]> {
     let pairs = [("includeInternal", "true"), ("pageNo", "1"), ("pageSize", "100")];
     let mut page = data(server, "/v3/admin/cs/config/list", &pairs);
     let rows = page["pageItems"].as_array_mut().expect("a list");
+    for group in ["nacre-ai-record", "nacre-ai-content"] {
+        let internal = data(server, &ai("storage/list"), &[("groupName", group)]);
+        rows.extend_from_slice(internal["pageItems"].as_array().expect("a list"));
+    }
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     rows.sort_by_key(|row| text(&row["id"]).parse::<u64>().expect("an ID"));
     rows.iter().map(|row| ["groupName", "dataId", "md5"].map(|key| text(&row[key]))).collect()
 }
 
 fn remove_config(server: &Server, [group, data_id, _]: &[String; 3]) {
-    delete(server, "/v3/admin/cs/config", &[("groupName", group), ("dataId", data_id)]);
+    delete(server, &ai("storage"), &[("groupName", group), ("dataId", data_id)]);
 }
 
 fn ports(server: &Server) -> Vec<Value> {
@@ -155,9 +160,6 @@ fn a_private_server_is_never_public_during_an_import() {
     let expected =
         ["nacre-ai-content", "nacre-ai-record", "mcp-server", "mcp-tools", "mcp-server-versions"];
     assert_eq!(groups, expected);
-    let record = [("groupName", "nacre-ai-record"), ("dataId", "mcp.weather.json")];
-    let pairs = [record, [("pageNo", "1"), ("pageSize", "10")]].concat();
-    assert_eq!(data(&new, "/v3/admin/cs/history/list", &pairs)["totalCount"], 1);
 
     // The state after an interruption: the first writes, and no note of the others.
     written[3..].iter().for_each(|config| remove_config(&new, config));
@@ -172,6 +174,57 @@ fn a_private_server_is_never_public_during_an_import() {
     assert_eq!(configs(&new), remaining);
     assert_eq!(import(&old.address(), &new, &["--conflict", "overwrite"]).1, 0);
     assert!(written.iter().all(|config| configs(&new).contains(config)));
+}
+
+/// Runs `nacre bridge --once`.
+fn bridge(old: &Server, new: &Server) -> (String, i32) {
+    let mut command = process::command(&old.address(), new, &["--once", "--state"]);
+    output(command.arg(new.home().join("bridge")))
+}
+
+#[test]
+fn the_bridge_copies_resources_whole_and_never_merges_them() {
+    let (old, new) = (Server::start(), Server::start());
+    let stored = |server| {
+        let mut all = configs(server);
+        all.sort();
+        all
+    };
+    let synchronize = || {
+        let (text, exit) = bridge(&old, &new);
+        assert_eq!(exit, 0, "{text}");
+    };
+    let (mcp, prompt) = (("mcpName", "weather"), ("promptKey", "greeting"));
+    fill(&old);
+    put(&old, &ai("mcp/scope"), &[mcp, ("scope", "PRIVATE")]);
+    synchronize();
+    assert_eq!(stored(&new), stored(&old));
+
+    // Only the record changes.
+    put(&new, &ai("prompt/scope"), &[prompt, ("scope", "PRIVATE")]);
+    delete(&new, &ai("prompt/draft"), &[prompt]);
+    let expected = stored(&new);
+    synchronize();
+    assert_eq!(stored(&old), expected);
+
+    publish_prompt(&old, "3.0.0");
+    publish_prompt(&new, "4.0.0");
+    let before = [stored(&old), stored(&new)];
+    let (text, exit) = bridge(&old, &new);
+    assert_eq!((exit, [stored(&old), stored(&new)]), (1, before.clone()), "{text}");
+    let conflict = text.lines().find(|line| line.contains("prompt public greeting"));
+    let id = conflict.and_then(|line| line.split(' ').nth(1)).expect("a conflict");
+    std::fs::write(new.home().join(format!("bridge/resolve/{id}.new")), "").expect("a request");
+    synchronize();
+    assert_eq!(stored(&old), before[1]);
+
+    delete(&old, &ai("prompt"), &[prompt]);
+    synchronize();
+    let is_left =
+        |[group, id, _]: &[String; 3]| group.contains("prompt") || id.starts_with("prompt.");
+    let left: Vec<_> = configs(&new).into_iter().filter(is_left).map(|[group, ..]| group).collect();
+    assert_eq!(left, ["nacre-ai-record"], "only the tombstone");
+    assert_eq!(data(&new, &ai("prompt/list"), &[])["totalCount"], 0);
 }
 
 #[test]
@@ -205,7 +258,8 @@ fn nacos_3_3(responses: &[(&str, u16, Value)]) -> Old {
     let empty = kinds.map(|kind| (format!("{kind}/list"), 200, page(0, json!([]))));
     let given = responses.iter().map(|(ask, status, data)| ((*ask).into(), *status, data.clone()));
     for (ask, status, data) in empty.into_iter().chain(given) {
-        let (ask, answer) = (format!("GET {}", ai(&ask)), json!({"code": 0, "data": data}));
+        let ask = if ask.starts_with('/') { ask } else { ai(&ask) };
+        let (ask, answer) = (format!("GET {ask}"), json!({"code": 0, "data": data}));
         lines += &format!("{}\n", json!({"ask": ask, "status": status, "answer": answer}));
     }
     Old::start(lines.leak())
@@ -249,12 +303,43 @@ fn what_nacos_keeps_in_its_tables_is_reported() {
         "  agent dev travel: 1.0.0 (online), 1.1.0 (draft)\n",
         "  skill dev first: 1.0.0 (online), 1.1.0 (draft)\n",
         "  skill dev second: 1.0.0 (online), 1.1.0 (draft)\n",
-        "MCP servers in namespace dev: private ones become public",
+        "labels of the MCP servers in namespace dev",
         "failed:\n  agent specs of namespace dev: ",
         "copied: 4 configs",
     ] {
         assert!(text.contains(expected), "{expected}: {text}");
     }
+}
+
+#[test]
+fn a_private_server_of_nacos_keeps_its_scope_and_owner() {
+    let index = json!({
+        "name": "weather", "latestPublishedVersion": "1", "versionDetails": [{"version": "1"}],
+    });
+    let server = json!({"name": "weather", "id": "1f", "scope": "PRIVATE", "owner": "alice"});
+    let old = nacos_3_3(&[
+        ("mcp/list?namespaceId=public", 200, page(1, json!([server]))),
+        ("mcp/versions", 200, page(1, json!([version("1", "online")]))),
+        (
+            "/v3/admin/cs/config?dataId=1f-mcp-versions.json",
+            200,
+            json!({"content": index.to_string()}),
+        ),
+    ]);
+    let new = Server::start();
+    let (text, _) = import_from(&old, &new);
+    let record = [("groupName", "nacre-ai-record"), ("dataId", "mcp.weather.json")];
+    let record = data(&new, &ai("storage"), &record)["content"].take();
+    let record: Value = record.as_str().and_then(|it| it.parse().ok()).expect(&text);
+    assert_eq!(
+        [&record["scope"], &record["owner"], &record["extra"]["id"]],
+        ["PRIVATE", "alice", "1f"]
+    );
+    assert_eq!(
+        data(&new, &ai("mcp/versions"), &[("mcpName", "weather")])["totalCount"],
+        1,
+        "{text}"
+    );
 }
 
 #[test]

@@ -51,7 +51,10 @@ const LAYERS: &[(&str, &[&str])] = &[
             "consistency",
         ],
     ),
-    ("src/api", &["identity_names", "console", "typed_api", "http_api", "local_admin"]),
+    (
+        "src/api",
+        &["identity_names", "ownership", "console", "typed_api", "http_api", "local_admin"],
+    ),
 ];
 
 /// The directories of the crates that make up the server.

@@ -77,6 +77,20 @@ fn told(event: &Value) -> (&str, bool, &str) {
 }
 
 #[test]
+fn records_and_private_resources_of_the_ai_registry_have_no_events() {
+    let (receiver, server) = Receiver::with_node(&[]);
+    for (method, operation) in [
+        ("POST", "draft?template=secret"),
+        ("PUT", "scope?scope=PRIVATE"),
+        ("POST", "submit?version=0.0.1"),
+    ] {
+        send_ok(&server, method, &format!("/nacos/v3/admin/ai/prompt/{operation}&promptKey=p"));
+    }
+    send_ok(&server, "POST", &target("a", "&content=1"));
+    assert_eq!(told(&receiver.take()), ("publishOrUpdateByHttp", true, "a"));
+}
+
+#[test]
 fn every_change_is_told_with_what_nacos_tells() {
     let limit = "nacos.core.config.plugin.webhook.contentMaxCapacity=8";
     let (receiver, server) = Receiver::with_node(&["-D", limit]);

@@ -2,8 +2,10 @@
 
 use super::credential::{Fingerprint, PasswordHash};
 use super::denial::Denial;
+use super::private::{HiddenConfigs, PrivateConfigs};
 use super::resource::{Action, Pattern, Resource};
 use super::subject::Subject;
+use crate::key::ConfigName;
 use arc_swap::{ArcSwap, Guard};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -103,6 +105,8 @@ pub struct Identities {
     pub(crate) permissions: BTreeMap<Arc<str>, Arc<Vec<Permission>>>,
     /// The key that signs tokens if none is configured. Generated once for the whole cluster.
     pub(crate) signing_key: Option<SigningKey>,
+    /// Only in the published table.
+    private: Arc<PrivateConfigs>,
 }
 
 /// The key that tokens are signed with. `Debug` hides it.
@@ -196,14 +200,25 @@ impl Identities {
         resource: &Resource<'_>,
     ) -> Result<(), Denial> {
         let rows = self.roles_of(who).filter_map(|role| self.permissions.get(role));
-        decide(self.is_administrator(who), rows, action, resource)
+        decide(self.is_administrator(who), rows, (&self.private, &who.name), action, resource)
     }
 
     /// The permissions of one user, for repeated decisions. An unknown user has none.
     pub fn granted(&self, who: &Subject) -> Granted {
         let rows = self.roles_of(who).filter_map(|role| self.permissions.get(role)).cloned();
         let is_administrator = self.is_administrator(who);
-        Granted { epoch: self.epoch, is_administrator, rows: rows.collect() }
+        let (private, user) = (self.private.clone(), who.name.clone());
+        Granted { epoch: self.epoch, is_administrator, rows: rows.collect(), private, user }
+    }
+
+    /// Whether a config belongs to a private AI resource.
+    pub fn is_private(&self, name: ConfigName<'_>) -> bool {
+        self.private.contains(name)
+    }
+
+    /// The configs of other users' private resources in a namespace, if there are any.
+    pub fn hidden_configs(&self, who: &Subject, namespace: &str) -> Option<HiddenConfigs> {
+        self.private.hidden_from(namespace, &who.name).filter(|_| !self.is_administrator(who))
     }
 
     /// Whether a user has all permissions.
@@ -231,6 +246,8 @@ pub struct Granted {
     epoch: u64,
     is_administrator: bool,
     rows: Box<[Arc<Vec<Permission>>]>,
+    private: Arc<PrivateConfigs>,
+    user: Box<str>,
 }
 
 impl Granted {
@@ -244,7 +261,13 @@ impl Granted {
     /// # Errors
     /// [`Denial::Forbidden`].
     pub fn decide(&self, action: Action, resource: &Resource<'_>) -> Result<(), Denial> {
-        decide(self.is_administrator, self.rows.iter(), action, resource)
+        decide(
+            self.is_administrator,
+            self.rows.iter(),
+            (&self.private, &self.user),
+            action,
+            resource,
+        )
     }
 
     /// The permissions that may cover something in this namespace, as they were stored.
@@ -271,13 +294,14 @@ impl Granted {
 fn decide<'a>(
     is_administrator: bool,
     rows: impl Iterator<Item = &'a Arc<Vec<Permission>>>,
+    (private, user): (&PrivateConfigs, &str),
     action: Action,
     resource: &Resource<'_>,
 ) -> Result<(), Denial> {
     if is_administrator {
         return Ok(());
     }
-    if resource.is_for_administrators() {
+    if resource.is_for_administrators() || private.hides(resource, user) {
         return Err(Denial::Forbidden);
     }
     for rows in rows {
@@ -305,8 +329,16 @@ impl Shared {
 
     /// Publishes a new table with the next epoch.
     pub(crate) fn show(&self, identities: &Identities) {
-        let epoch = self.0.load().epoch + 1;
-        self.0.store(Arc::new(Identities { epoch, ..identities.clone() }));
+        let current = self.kept();
+        let (epoch, private) = (current.epoch + 1, current.private.clone());
+        self.0.store(Arc::new(Identities { epoch, private, ..identities.clone() }));
+    }
+
+    /// Publishes the configs of private resources with the next epoch.
+    pub(crate) fn set_private(&self, private: PrivateConfigs) {
+        let current = Identities::clone(&self.kept());
+        let (epoch, private) = (current.epoch + 1, Arc::new(private));
+        self.0.store(Arc::new(Identities { epoch, private, ..current }));
     }
 }
 

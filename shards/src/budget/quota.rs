@@ -1,6 +1,21 @@
 //! The configured quotas of namespaces.
 
+use crate::key::ServiceKey;
 use std::collections::BTreeMap;
+
+/// The namespace in which the AI registry tracks the endpoints of HTTP clients.
+pub const AI_CLIENTS_NAMESPACE: &str = "nacre-ai-clients";
+
+/// In that namespace, the group of the leases on endpoints is this and the endpoints' namespace.
+pub const LEASE_GROUP_PREFIX: &str = "mcp-leases:";
+
+/// The account of a service's ephemeral instances. Leases have one for each namespace, with the
+/// quota of that namespace.
+pub fn account(key: &ServiceKey) -> &str {
+    let is_lease =
+        key.namespace() == AI_CLIENTS_NAMESPACE && key.group().starts_with(LEASE_GROUP_PREFIX);
+    if is_lease { key.group() } else { key.namespace() }
+}
 
 /// The limit of one resource in each namespace.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -12,9 +27,12 @@ pub struct Quota {
 }
 
 impl Quota {
-    /// The limit of a namespace, if it has one.
-    pub fn of(&self, namespace: &str) -> Option<u64> {
-        self.by_namespace.get(namespace).copied().unwrap_or(self.default)
+    /// The limit of a namespace or an [`account`], if it has one.
+    pub fn of(&self, account: &str) -> Option<u64> {
+        let namespace = account.strip_prefix(LEASE_GROUP_PREFIX).unwrap_or(account);
+        // All namespaces share the index of clients. Each entry has a lease, which bounds it.
+        let default = self.default.filter(|_| account != AI_CLIENTS_NAMESPACE);
+        self.by_namespace.get(namespace).copied().unwrap_or(default)
     }
 }
 

@@ -23,8 +23,7 @@ pub const AGENT_TAG: &str = "nacos.internal.config=agent";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConfigClass {
-    /// An application's config. Only this class has a history, and only it is handled by bulk
-    /// tools.
+    /// An application's config. Bulk tools handle only this class.
     User,
     /// A record or content of the AI registry. No config API reads or writes it.
     Internal,
@@ -54,7 +53,7 @@ impl ConfigClass {
                     || data_id.starts_with("sha256.")
             }
             _ => {
-                ENCODED_GROUPS.iter().any(|prefix| group.starts_with(prefix))
+                is_encoded_group(group.as_bytes())
                     || (data_id == "skill_index.json" && group.starts_with("skill_"))
                     || (data_id == "agentspec_index.json" && group.starts_with("agentspec__"))
             }
@@ -65,6 +64,15 @@ impl ConfigClass {
     pub fn is_user(self) -> bool {
         self == Self::User
     }
+}
+
+pub fn is_encoded_group(group: &[u8]) -> bool {
+    ENCODED_GROUPS.iter().any(|prefix| group.starts_with(prefix.as_bytes()))
+}
+
+/// Whether the configs of a group are internal.
+pub fn is_internal_group(group: &str) -> bool {
+    INTERNAL_GROUPS.contains(&group)
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 //! The escaped content is the only copy in memory. Users that need the original content (history,
 //! the HTTP API) unescape it, which takes about 1 µs per KiB.
 
+use crate::config::class::ConfigClass;
 use crate::config::details::{Details, Packed};
 use crate::config::gray::{Labels, Rule, RuleKind};
 use crate::config::md5::Md5;
@@ -20,6 +21,13 @@ pub struct Entry {
     pub formal: Option<Variant>,
     /// Sorted by priority, highest first, then by name.
     pub grays: Box<[Gray]>,
+}
+
+impl Entry {
+    pub fn class(&self) -> ConfigClass {
+        let tags = self.formal.as_ref().map_or("", |formal| formal.details().tags);
+        ConfigClass::new(self.key.name().group, self.key.name().data_id, tags)
+    }
 }
 
 /// One version of a config's content: the formal one, or that of a gray variant.

@@ -71,7 +71,7 @@ impl Rules {
 pub struct Limits {
     /// Gray variants of one config.
     pub grays_max: u32,
-    /// History rows of one config.
+    /// History rows of one config, or [`Limits::NO_HISTORY`].
     pub history_entries_max: u32,
     /// Bytes of the whole history.
     pub history_bytes_max: u64,
@@ -91,6 +91,10 @@ pub struct Quotas {
 }
 
 impl Limits {
+    /// The command adds no history row, and removes those of its config. Below the cluster version
+    /// that introduced this, it keeps one row, as older releases do.
+    pub const NO_HISTORY: u32 = 0;
+
     pub(crate) fn write(&self, writer: &mut Writer) {
         writer.u64(u64::from(self.grays_max));
         writer.u64(u64::from(self.history_entries_max));

@@ -4,6 +4,8 @@
 //! matches are contiguous, [`NameScan`] if not. All other filters need a [`FullScan`] of the
 //! tables, which is work for a thread beside the cores.
 
+use crate::auth::private::HiddenConfigs;
+use crate::config::class::is_encoded_group;
 use crate::config::entry::Entry;
 use crate::config::table::Tables;
 use crate::key::SLOTS;
@@ -18,23 +20,6 @@ mod sieve;
 pub use pattern::Pattern;
 pub use places::NameRanges;
 pub use sieve::{NameScan, ScanResult};
-
-/// The groups of the AI registry's records and contents.
-pub const AI_RECORD_GROUP: &str = "nacre-ai-record";
-pub const AI_CONTENT_GROUP: &str = "nacre-ai-content";
-
-/// Prefixes of the groups that only the AI registry uses, sorted. They are narrower than those that
-/// Nacos hides, so that a user's own group such as `skill_tree` stays listed.
-const INTERNAL_GROUPS: [&str; 8] = [
-    "agentspec__enc.",
-    "agentspec__sha256.",
-    AI_CONTENT_GROUP,
-    AI_RECORD_GROUP,
-    "prompt__enc.",
-    "prompt__sha256.",
-    "skill_enc.",
-    "skill_sha256.",
-];
 
 /// Criteria of a search. Empty ones match any config.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -51,8 +36,10 @@ pub struct Filter {
     pub content: Pattern,
     /// Row ids; empty for any.
     pub ids: Vec<u64>,
-    /// Leaves out the groups of the AI registry.
-    pub hides_internal: bool,
+    /// Leaves out the groups whose names encode an AI resource.
+    pub hides_encoded: bool,
+    /// The private configs that the caller may not see.
+    pub hidden: Option<HiddenConfigs>,
 }
 
 impl Filter {
@@ -70,8 +57,12 @@ impl Filter {
     }
 
     fn matches_group(&self, group: &[u8]) -> bool {
-        let is_internal = || INTERNAL_GROUPS.iter().any(|it| group.starts_with(it.as_bytes()));
-        self.group.matches_bytes(group) && !(self.hides_internal && is_internal())
+        self.group.matches_bytes(group) && !(self.hides_encoded && is_encoded_group(group))
+    }
+
+    fn hides(&self, group: &[u8], data_id: &[u8]) -> bool {
+        let text = |bytes| str::from_utf8(bytes).unwrap_or_default();
+        self.hidden.as_ref().is_some_and(|hidden| hidden.contains(text(group), text(data_id)))
     }
 
     /// Whether the filter compares only the parts of the name.
@@ -87,7 +78,8 @@ impl Filter {
         let name = entry.key.name();
         let named = name.namespace == self.namespace
             && self.data_id.matches(name.data_id)
-            && self.matches_group(name.group.as_bytes());
+            && self.matches_group(name.group.as_bytes())
+            && !self.hides(name.group.as_bytes(), name.data_id.as_bytes());
         if !named || !(self.ids.is_empty() || self.ids.contains(&formal.id)) {
             return false;
         }

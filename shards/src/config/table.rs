@@ -4,10 +4,14 @@
 //! copy, then replaces the changed slots. An old slot is freed when its last reader has dropped it.
 //! Readers take no lock and no reference count: `arc-swap`, the one exception to "cores share
 //! nothing" besides the mesh.
+//!
+//! Internal configs have slots and names of their own, so only a reader that asks for them finds
+//! them.
 
 use crate::auth;
 use crate::budget::Budget;
 use crate::config::capacity::Capacities;
+use crate::config::class::is_internal_group;
 use crate::config::entry::Entry;
 use crate::config::function_mode::{FunctionMode, Modules};
 use crate::config::names::Names;
@@ -17,6 +21,16 @@ use crate::naming::switches;
 use arc_swap::{ArcSwap, Guard};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+
+/// The slots of internal configs follow the others.
+const INTERNAL_SLOTS: u32 = 256;
+const ALL_SLOTS: u32 = SLOTS + INTERNAL_SLOTS;
+
+/// The slot of a config of any class.
+fn slot_number(name: ConfigName<'_>, hash: u64) -> u32 {
+    let slot = slot_of_hash(hash);
+    if is_internal_group(name.group) { SLOTS + slot % INTERNAL_SLOTS } else { slot }
+}
 
 /// The configs of one slot, sorted by hash, then name.
 #[derive(Debug, Default, Clone)]
@@ -55,6 +69,7 @@ impl<E: AsRef<[Arc<Entry>]>, H: AsRef<[u64]>> Slot<E, H> {
 pub struct Tables {
     slots: Box<[ArcSwap<Slot>]>,
     names: ArcSwap<Names>,
+    internal_names: ArcSwap<Names>,
     ready: AtomicBool,
     configs: AtomicUsize,
     entries: AtomicUsize,
@@ -77,8 +92,9 @@ impl Tables {
     pub fn new(budget: Arc<Budget>) -> Self {
         let empty = Arc::new(Slot::default());
         Self {
-            slots: (0..SLOTS).map(|_| ArcSwap::new(empty.clone())).collect(),
+            slots: (0..ALL_SLOTS).map(|_| ArcSwap::new(empty.clone())).collect(),
             names: ArcSwap::default(),
+            internal_names: ArcSwap::default(),
             ready: AtomicBool::new(false),
             configs: AtomicUsize::new(0),
             entries: AtomicUsize::new(0),
@@ -144,11 +160,27 @@ impl Tables {
         self.slots[slot as usize].load()
     }
 
-    /// The current state of one config.
+    /// The current state of one config. An internal config is never found.
     pub fn get(&self, name: ConfigName<'_>) -> Option<Arc<Entry>> {
         let hash = name.hash();
         let slot = self.slot(slot_of_hash(hash));
         slot.find(hash, name).ok().map(|at| slot.entries[at].clone())
+    }
+
+    /// Like [`Tables::get`], but also finds internal configs. For the store and the AI registry.
+    pub fn get_any(&self, name: ConfigName<'_>) -> Option<Arc<Entry>> {
+        let hash = name.hash();
+        let slot = self.slot(slot_number(name, hash));
+        slot.find(hash, name).ok().map(|at| slot.entries[at].clone())
+    }
+
+    pub(crate) fn internal_slots(&self) -> impl Iterator<Item = Arc<Slot>> {
+        self.slots[SLOTS as usize..].iter().map(ArcSwap::load_full)
+    }
+
+    /// The sorted names of internal configs, which [`Tables::names`] omits.
+    pub fn internal_names(&self) -> Arc<Names> {
+        self.internal_names.load_full()
     }
 
     /// The current sorted names of formal configs. They are swapped separately: a name may appear
@@ -196,21 +228,39 @@ pub struct TablesWriter {
     touched: Vec<u32>,
     is_touched: Box<[bool]>,
     len: usize,
+    names: NamesWriter,
+    internal_names: NamesWriter,
+}
+
+#[derive(Debug, Default)]
+struct NamesWriter {
     names: Names,
     /// Names of formal configs that were added (`true`) or removed since the last
-    /// [`TablesWriter::publish`].
+    /// [`NamesWriter::publish`].
     renamed: Vec<(ConfigKey, bool)>,
+}
+
+impl NamesWriter {
+    fn publish(&mut self, published: &ArcSwap<Names>) {
+        // Nothing was added or removed, and the tables were not cleared, which leaves no entry in
+        // `renamed`.
+        if self.renamed.is_empty() && published.load().len() == self.names.len() {
+            return;
+        }
+        self.names.change(std::mem::take(&mut self.renamed));
+        published.store(Arc::new(self.names.clone()));
+    }
 }
 
 impl Default for TablesWriter {
     fn default() -> Self {
         Self {
-            slots: (0..SLOTS).map(|_| WorkingSlot::default()).collect(),
+            slots: (0..ALL_SLOTS).map(|_| WorkingSlot::default()).collect(),
             touched: Vec::new(),
-            is_touched: vec![false; SLOTS as usize].into(),
+            is_touched: vec![false; ALL_SLOTS as usize].into(),
             len: 0,
-            names: Names::default(),
-            renamed: Vec::new(),
+            names: NamesWriter::default(),
+            internal_names: NamesWriter::default(),
         }
     }
 }
@@ -218,7 +268,7 @@ impl Default for TablesWriter {
 impl TablesWriter {
     pub fn get(&self, name: ConfigName<'_>) -> Option<&Arc<Entry>> {
         let hash = name.hash();
-        let slot = &self.slots[slot_of_hash(hash) as usize];
+        let slot = &self.slots[slot_number(name, hash) as usize];
         slot.find(hash, name).ok().map(|at| &slot.entries[at])
     }
 
@@ -226,7 +276,7 @@ impl TablesWriter {
     pub fn put(&mut self, entry: Arc<Entry>) {
         let name = entry.key.name();
         let hash = name.hash();
-        let number = slot_of_hash(hash);
+        let number = slot_number(name, hash);
         let slot = &mut self.slots[number as usize];
         let (key, is_formal) = (entry.key.clone(), entry.formal.is_some());
         let was_formal = match slot.find(hash, name) {
@@ -239,21 +289,21 @@ impl TablesWriter {
             }
         };
         if is_formal != was_formal {
-            self.renamed.push((key, is_formal));
+            self.rename(key, is_formal);
         }
         self.touch(number);
     }
 
     pub fn remove(&mut self, name: ConfigName<'_>) {
         let hash = name.hash();
-        let number = slot_of_hash(hash);
+        let number = slot_number(name, hash);
         let slot = &mut self.slots[number as usize];
         if let Ok(at) = slot.find(hash, name) {
             let entry = slot.entries.remove(at);
-            if entry.formal.is_some() {
-                self.renamed.push((entry.key.clone(), false));
-            }
             slot.hashes.remove(at);
+            if entry.formal.is_some() {
+                self.rename(entry.key.clone(), false);
+            }
             self.len -= 1;
             self.touch(number);
         }
@@ -261,14 +311,13 @@ impl TablesWriter {
 
     /// Removes everything. Readers keep the old state until the next [`TablesWriter::publish`].
     pub fn clear(&mut self) {
-        for slot in 0..SLOTS {
+        for slot in 0..ALL_SLOTS {
             if !self.slots[slot as usize].entries.is_empty() {
                 self.slots[slot as usize] = WorkingSlot::default();
                 self.touch(slot);
             }
         }
-        self.names = Names::default();
-        self.renamed.clear();
+        (self.names, self.internal_names) = Default::default();
         self.len = 0;
     }
 
@@ -288,7 +337,8 @@ impl TablesWriter {
 
     /// Makes the changed slots visible to readers.
     pub fn publish(&mut self, tables: &Tables) {
-        self.publish_names(tables);
+        self.names.publish(&tables.names);
+        self.internal_names.publish(&tables.internal_names);
         tables.entries.store(self.len, Ordering::Relaxed);
         for slot in self.touched.drain(..) {
             self.is_touched[slot as usize] = false;
@@ -298,14 +348,10 @@ impl TablesWriter {
         }
     }
 
-    fn publish_names(&mut self, tables: &Tables) {
-        // Nothing was added or removed, and the tables were not cleared, which leaves no entry in
-        // `renamed`.
-        if self.renamed.is_empty() && tables.names.load().len() == self.names.len() {
-            return;
-        }
-        self.names.change(std::mem::take(&mut self.renamed));
-        tables.names.store(Arc::new(self.names.clone()));
+    fn rename(&mut self, key: ConfigKey, is_formal: bool) {
+        let is_internal = is_internal_group(key.name().group);
+        let names = if is_internal { &mut self.internal_names } else { &mut self.names };
+        names.renamed.push((key, is_formal));
     }
 
     fn touch(&mut self, slot: u32) {

@@ -215,7 +215,7 @@ fn impact<'a>(tables: &Tables, command: &Command<'a>) -> Impact<'a> {
 }
 
 fn publish_impact<'a>(tables: &Tables, publish: &Publish<'a>) -> Impact<'a> {
-    let entry = tables.get(publish.name);
+    let entry = tables.get_any(publish.name);
     let mut new = footprint::content(json::escaped_len(publish.content), &publish.details);
     if entry.is_none() {
         new = new + footprint::config_name(publish.name);
@@ -233,7 +233,7 @@ fn publish_impact<'a>(tables: &Tables, publish: &Publish<'a>) -> Impact<'a> {
 }
 
 fn remove_impact<'a>(tables: &Tables, remove: &Remove<'a>) -> Impact<'a> {
-    let largest = tables.get(remove.name).and_then(|entry| match remove.gray.trim() {
+    let largest = tables.get_any(remove.name).and_then(|entry| match remove.gray.trim() {
         "" => entry.formal.as_ref().map(|formal| formal.escaped.len()),
         _ => entry.grays.iter().map(|gray| gray.variant.escaped.len()).max(),
     });

@@ -7,7 +7,9 @@ mod preload;
 
 use crate::budget::usage::Amount;
 use crate::codec::DecodeError;
+use crate::config::class::is_internal_group;
 use crate::config::entry::{self, Entry};
+use crate::config::rules::Limits;
 use crate::config::table::{Tables, TablesWriter};
 use crate::durable::answer::Answer;
 use crate::durable::baseline::Baselines;
@@ -15,6 +17,7 @@ use crate::durable::capacity::Capacities;
 use crate::durable::command::{Command, Publish, opcode};
 use crate::durable::history::{History, Weight};
 use crate::durable::kind::{self, Context, Part, ResourceKind};
+use crate::durable::ownership::PrivateIndex;
 use crate::durable::{Table, footprint, record, version};
 use crate::key::{ConfigKey, SLOTS};
 use crate::naming::fuzzy::NameChange;
@@ -110,6 +113,7 @@ pub(super) struct Configs {
     /// Loaded history rows, not sorted yet: number, time, weight, config.
     unsorted: Vec<(u64, u64, Weight, ConfigKey)>,
     preload: preload::Preload,
+    pub private: PrivateIndex,
 }
 
 impl ResourceKind for Configs {
@@ -171,7 +175,7 @@ impl ResourceKind for Configs {
                 let mut formal = record::read_config(value)?;
                 // Readers keep the old tables while a snapshot is loaded. Sharing unchanged content
                 // with them keeps the state from being in memory twice.
-                let visible = cx.tables.get(name).and_then(|entry| entry.formal.clone());
+                let visible = cx.tables.get_any(name).and_then(|entry| entry.formal.clone());
                 formal = visible.filter(|visible| *visible == formal).unwrap_or(formal);
                 self.load_entry(ConfigKey::from_valid(name), cx, |entry| {
                     entry.formal = Some(formal);
@@ -227,6 +231,7 @@ impl ResourceKind for Configs {
 
     fn clear(&mut self) {
         self.entries.clear();
+        self.private.clear();
         self.census = ConfigCounts::default();
         self.history.clear();
         self.baselines = Baselines::default();
@@ -236,6 +241,7 @@ impl ResourceKind for Configs {
     }
 
     fn publish(&mut self, cx: &mut Context) {
+        self.private.publish(&cx.tables);
         self.entries.publish(&cx.tables);
         if !std::mem::replace(&mut self.capacities_published, true) {
             cx.tables.set_capacities(self.capacities.clone());
@@ -260,6 +266,18 @@ impl ResourceKind for Configs {
     }
 }
 
+impl Command<'_> {
+    /// Whether the contents that it replaces are kept in history.
+    pub fn keeps_history(&self) -> bool {
+        let limits = match self {
+            Self::Publish(publish) => publish.limits,
+            Self::Remove(remove) => remove.limits,
+            _ => return true,
+        };
+        limits.history_entries_max != Limits::NO_HISTORY
+    }
+}
+
 impl Configs {
     /// Ends a batch. Returns the changes that every core must be notified of.
     pub fn take_changes(&mut self, part: Part) -> Arc<[Change]> {
@@ -268,6 +286,7 @@ impl Configs {
             self.touched.clear();
         }
         let mut touched = std::mem::take(&mut self.touched);
+        touched.retain(|touched| !is_internal_group(touched.key.name().group));
         touched.sort_by(|a, b| a.key.cmp(&b.key));
         let mut changes: Vec<Change> = Vec::with_capacity(touched.len());
         for same in touched.chunk_by(|a, b| a.key == b.key) {
@@ -307,6 +326,7 @@ impl Configs {
             let new = if is_empty { Amount::default() } else { footprint::config(&entry) };
             cx.ledger.add(name.namespace, new - old.unwrap_or_default());
         }
+        self.private.update(&entry);
         if is_empty { self.entries.remove(name) } else { self.entries.put(Arc::new(entry)) }
     }
 

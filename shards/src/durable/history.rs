@@ -13,6 +13,7 @@
 
 use crate::budget::usage::{Amount, Ledger, Usage};
 use crate::codec::DecodeError;
+use crate::config::class::ConfigClass;
 use crate::config::entry::Draft;
 use crate::config::gray::Rule;
 use crate::containers::index::Index;
@@ -162,6 +163,12 @@ fn footprint(key: &ConfigKey, is_only_row: bool) -> Amount {
     Amount { history_bytes: bytes as i64, ..Amount::default() }
 }
 
+/// Whether the changes of a config are among the latest changes of a namespace.
+fn is_listed(key: &ConfigKey, namespace: &str) -> bool {
+    let name = key.name();
+    name.namespace == namespace && ConfigClass::from_key(name.group, name.data_id).is_user()
+}
+
 impl History {
     /// Attributes the memory of the index to namespaces. Call it before the first row is added.
     pub fn account_to(&mut self, usage: &Arc<Usage>) {
@@ -213,7 +220,7 @@ impl History {
     pub fn newest_of(&self, namespace: &str, size: usize) -> Vec<u64> {
         let is_wanted = |item: &&Item| {
             // The chain of a hole may be gone.
-            item.weight.is_some() && self.chains[item.config].key.name().namespace == namespace
+            item.weight.is_some() && is_listed(&self.chains[item.config].key, namespace)
         };
         let newest = self.items.iter().rev().take(SEARCHED_MAX).filter(is_wanted);
         newest.take(size).map(|item| item.number).collect()
@@ -233,8 +240,8 @@ impl History {
             item.weight?;
             let chain = &self.chains[item.config];
             let is_last = chain.last == self.base + at as u64;
-            let is_of = |key: &ConfigKey| key.name().namespace == namespace;
-            (is_last && is_of(&chain.key) && is_wanted(&chain.key)).then_some(item.number)
+            (is_last && is_listed(&chain.key, namespace) && is_wanted(&chain.key))
+                .then_some(item.number)
         });
         last.take(size).collect()
     }
@@ -279,6 +286,13 @@ impl History {
         }
         while self.bytes > bytes_max && self.len() > 1 {
             self.drop_oldest(records);
+        }
+    }
+
+    /// Removes all rows of a config.
+    pub fn remove_all(&mut self, key: &ConfigKey, records: &mut Vec<Record>) {
+        while let Some(config) = self.find(key) {
+            self.drop_first(config, records);
         }
     }
 

@@ -94,6 +94,8 @@ pub(super) struct Context {
     pub ledger: Ledger,
     /// Counts all changes. Ids of configs and numbers of history rows are taken from it.
     pub revision: u64,
+    /// The cluster version under which the current command is applied.
+    pub cluster_version: u16,
     /// The records that the current command has changed.
     pub records: Vec<Record>,
 }

@@ -2,6 +2,7 @@
 //! namespaces, quotas. Answered on the Raft core, which reads history rows from disk.
 
 use crate::codec::DecodeError;
+use crate::config::class::{ConfigClass, is_encoded_group, is_internal_group};
 use crate::config::details::Packed;
 use crate::config::entry::Entry;
 use crate::config::gray::{Rule, RuleKind};
@@ -59,6 +60,20 @@ pub enum StateQuery {
     },
 }
 
+impl StateQuery {
+    /// The reply to a query about a config that only the AI registry writes. Such a config has no
+    /// history, although an older release or an external database may have rows for it.
+    pub fn reply_without_history(&self) -> Option<StateReply> {
+        let (key, reply) = match self {
+            Self::Page { key, .. } => (key, StateReply::Page { total: 0, rows: Vec::new() }),
+            Self::Row { key, .. } | Self::Previous { key, .. } => (key, StateReply::Row(None)),
+            _ => return None,
+        };
+        let group = key.name().group;
+        (is_internal_group(group) || is_encoded_group(group.as_bytes())).then_some(reply)
+    }
+}
+
 /// The answer to a query.
 #[derive(Debug, Clone, PartialEq)]
 pub enum StateReply {
@@ -109,6 +124,10 @@ pub struct HistoryGray {
 }
 
 impl HistoryRow {
+    pub fn class(&self) -> ConfigClass {
+        ConfigClass::new(self.key.name().group, self.key.name().data_id, self.details.get().tags)
+    }
+
     /// The key of the row's record.
     pub fn key(number: u64) -> Bytes {
         record::history_key(number)

@@ -39,7 +39,15 @@ impl State {
     /// An empty state that publishes only this part of its data.
     pub fn of_part(tables: Arc<Tables>, part: Part) -> Self {
         let ledger = Ledger::new(tables.budget().usage().clone());
-        let cx = Context { tables, part, index: 0, ledger, revision: 0, records: Vec::new() };
+        let cx = Context {
+            tables,
+            part,
+            index: 0,
+            ledger,
+            revision: 0,
+            cluster_version: 0,
+            records: Vec::new(),
+        };
         Self { kinds: Kinds::default(), cx }
     }
 
@@ -48,6 +56,7 @@ impl State {
     pub fn apply(&mut self, index: u64, command: &[u8], records: &mut Vec<Record>) -> Answer {
         self.cx.index = index;
         let before = self.cx.revision;
+        self.cx.cluster_version = self.cluster_version();
         let answer = match Command::decode(command) {
             Ok(command) => self.kinds.apply(&command, &mut self.cx),
             Err(why) => Answer::refused(Code::ServerError, why),

@@ -307,6 +307,7 @@ impl Scratch {
             configs.entries.remove(touched.key.name());
         }
         configs.removals.clear();
+        configs.private = Default::default();
         configs.census = Default::default();
         configs.history.clear();
         configs.baselines = Default::default();

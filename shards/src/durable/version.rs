@@ -25,6 +25,9 @@ pub const COMMENTS: u16 = 3;
 /// The first cluster version with atomic batches and baselines.
 pub const BATCHES: u16 = 4;
 
+/// The first cluster version in which a write can leave no history.
+pub const NO_HISTORY: u16 = 4;
+
 /// The key of the record in [`Table::Cluster`].
 const KEY: &[u8] = b"version";
 

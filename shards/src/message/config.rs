@@ -22,6 +22,15 @@ pub enum Call {
         batch: Box<BatchRequest>,
         by: By,
     },
+    /// A write of the AI registry. It may change a config of any class, and leaves no history.
+    RegistryPublish {
+        request: Box<ConfigPublishRequest<'static>>,
+        by: By,
+    },
+    RegistryRemove {
+        request: Box<ConfigRemoveRequest<'static>>,
+        by: By,
+    },
     /// Publishes a named gray release.
     PublishGray {
         request: Box<ConfigPublishRequest<'static>>,

@@ -1,6 +1,6 @@
 //! Checks registrations of ephemeral instances against the memory budget and the quotas.
 
-use crate::budget::Rejection;
+use crate::budget::{Rejection, quota};
 use crate::key::{ClientKey, ServiceKey};
 use crate::naming::host::Publication;
 use crate::owner::OwnerState;
@@ -20,7 +20,7 @@ impl OwnerState {
         publication: &Publication,
     ) -> Result<(), Rejection> {
         let budget = self.log.tables.budget();
-        let check = |growth| budget.check_growth(key.namespace(), growth, Default::default());
+        let check = |growth| budget.check_growth(quota::account(key), growth, Default::default());
         let new = publication.footprint(key);
         let Err(rejection) = check(new) else { return Ok(()) };
         let Some(service) = self.service(key) else { return Err(budget.count(rejection)) };

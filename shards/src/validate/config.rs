@@ -5,11 +5,12 @@
 //! then the handler's own checks (`config.md` 3.2). Conditions on replicated state (CAS, quotas,
 //! the number of gray variants) are checked when the command is applied.
 
+use crate::config::class::{ConfigClass, is_internal_group};
 use crate::config::details::{Details, config_type};
 use crate::config::entry::Variant;
 use crate::config::gray::{BETA, Rule, RuleKind, TAG_PREFIX};
 use crate::config::md5::Md5;
-use crate::config::rules::Rules;
+use crate::config::rules::{Limits, Rules};
 use crate::config::table::Tables;
 use crate::durable::command::{Command, GrayDraft, Publish, Remove};
 use crate::key::{ConfigName, PUBLIC};
@@ -58,6 +59,28 @@ pub struct Caller<'a> {
     /// The authenticated user; empty while authentication is off.
     pub user: &'a str,
     pub now: Now,
+}
+
+/// The source of a write, which decides the classes of configs that it may change.
+#[derive(Debug, Clone, Copy)]
+enum Writer {
+    Client,
+    Registry,
+}
+
+impl Writer {
+    /// The limits of its command. Fails if it may not write this config.
+    fn limits(self, name: ConfigName<'_>, rules: &Rules) -> Result<Limits, ValidationError> {
+        match self {
+            Self::Registry => {
+                Ok(Limits { history_entries_max: Limits::NO_HISTORY, ..rules.limits() })
+            }
+            Self::Client if is_internal_group(name.group) => {
+                Err(invalid(format!("group {} is reserved for the AI registry", name.group)))
+            }
+            Self::Client => Ok(rules.limits()),
+        }
+    }
 }
 
 /// One part of a config's name: dataId, group or tenant.
@@ -127,9 +150,31 @@ pub fn publish(
     rules: &Rules,
     asker: Caller<'_>,
 ) -> Result<Bytes, ValidationError> {
+    publish_as(Writer::Client, request, named, tables, rules, asker)
+}
+
+/// Like [`publish`], for the AI registry.
+pub fn registry_publish(
+    request: &ConfigPublishRequest<'_>,
+    tables: &Tables,
+    rules: &Rules,
+    asker: Caller<'_>,
+) -> Result<Bytes, ValidationError> {
+    publish_as(Writer::Registry, request, None, tables, rules, asker)
+}
+
+fn publish_as(
+    writer: Writer,
+    request: &ConfigPublishRequest<'_>,
+    named: Option<GrayDraft<'_>>,
+    tables: &Tables,
+    rules: &Rules,
+    asker: Caller<'_>,
+) -> Result<Bytes, ValidationError> {
     let parts = [&request.data_id, &request.group, &request.tenant].map(|part| part.as_deref());
     let name = checked_name(parts, rules)?;
     check_handled(parts)?;
+    let limits = writer.limits(name, rules)?;
     let content = request.content.as_deref();
     let Some(content) = content.filter(|content| !is_blank(content)) else {
         return Err(invalid(format!("content is blank : {}", content.unwrap_or("null"))));
@@ -164,7 +209,7 @@ pub fn publish(
     let text = |key| member(key).unwrap_or("");
     let publish = Publish {
         at_ms: asker.now.unix_ms,
-        limits: rules.limits(),
+        limits,
         name,
         gray,
         cas_md5: request.cas_md5.as_deref().filter(|md5| !is_blank(md5)).unwrap_or(""),
@@ -198,7 +243,43 @@ pub fn remove(
     check_handled(parts)?;
     let tag = request.tag.as_deref().filter(|tag| !is_blank(tag));
     check_tag(tag)?;
-    Ok(remove_command(name, tag.unwrap_or(""), rules, asker))
+    Ok(remove_command(name, tag.unwrap_or(""), Writer::Client.limits(name, rules)?, asker))
+}
+
+/// Like [`remove`], for the AI registry.
+pub fn registry_remove(
+    request: &ConfigRemoveRequest<'_>,
+    rules: &Rules,
+    asker: Caller<'_>,
+) -> Result<Bytes, ValidationError> {
+    let parts = [&request.data_id, &request.group, &request.tenant].map(|part| part.as_deref());
+    let name = named(parts, rules)?;
+    Ok(remove_command(name, "", Writer::Registry.limits(name, rules)?, asker))
+}
+
+/// Checks that a command of a bulk tool changes only a user's config.
+pub fn bulk(command: &[u8], tables: &Tables) -> Result<(), ValidationError> {
+    match Command::decode(command) {
+        Ok(Command::Publish(publish)) => user_config(publish.name, publish.details.tags, tables),
+        Ok(Command::Remove(remove)) => user_config(remove.name, "", tables),
+        _ => Ok(()),
+    }
+}
+
+/// Checks that a config is a user's, both as it is stored and with these tags.
+pub fn user_config(
+    name: ConfigName<'_>,
+    tags: &str,
+    tables: &Tables,
+) -> Result<(), ValidationError> {
+    let ConfigName { data_id, group, .. } = name;
+    let stored = name.fits().then(|| tables.get(name)).flatten();
+    if ConfigClass::new(group, data_id, tags).is_user()
+        && stored.is_none_or(|entry| entry.class().is_user())
+    {
+        return Ok(());
+    }
+    Err(invalid(format!("config {data_id} in group {group} belongs to the AI registry")))
 }
 
 /// Turns the removal of a named gray release, whose name is the request's `tag`, into the command
@@ -210,13 +291,14 @@ pub fn remove_gray(
 ) -> Result<Bytes, Refused> {
     let parts = [&request.data_id, &request.group, &request.tenant].map(|part| part.as_deref());
     let gray = super::gray::name(request.tag.as_deref().unwrap_or(""))?;
-    Ok(remove_command(named(parts, rules)?, gray, rules, asker))
+    let name = named(parts, rules)?;
+    Ok(remove_command(name, gray, Writer::Client.limits(name, rules)?, asker))
 }
 
-fn remove_command(name: ConfigName<'_>, gray: &str, rules: &Rules, asker: Caller<'_>) -> Bytes {
+fn remove_command(name: ConfigName<'_>, gray: &str, limits: Limits, asker: Caller<'_>) -> Bytes {
     let remove = Remove {
         at_ms: asker.now.unix_ms,
-        limits: rules.limits(),
+        limits,
         name,
         gray,
         source_user: asker.user,

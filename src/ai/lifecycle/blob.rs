@@ -5,8 +5,8 @@ use crate::record::{Blob, Record, Retired};
 use crate::store::{Expect, File, Key};
 use crate::{Error, Result, naming};
 use nacre_runtime::{executor, heap};
+use nacre_shards::config::class::AI_CONTENT_GROUP;
 use nacre_shards::config::entry::Entry;
-use nacre_shards::config::search::AI_CONTENT_GROUP;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -100,7 +100,10 @@ impl<T: ResourceType> Resources<'_, T> {
             self.cx.store().catch_up().await?;
             return Ok(self.is_current(snapshot));
         }
-        let record = Record { pending, ..snapshot.record.clone() };
+        let mut record = Record { pending, ..snapshot.record.clone() };
+        if record.is_new() && record.pending.is_none() {
+            (record.owner, record.scope) = Default::default();
+        }
         Ok(self.replace(snapshot, record).await?.is_some())
     }
 

@@ -214,8 +214,10 @@ impl<T: ResourceType> Resources<'_, T> {
     /// Replaces `old` by `new`. Returns `None` if another write came first.
     async fn commit(&self, old: &Snapshot, mut new: Record) -> Result<Option<Snapshot>> {
         if new.is_new() {
-            // A config cannot be removed by CAS, so a tombstone stays.
-            new = Record { namespace: new.namespace, ..Record::new(new.name) };
+            // A config cannot be removed by CAS, so a tombstone stays. Its scope protects the
+            // configs that are still to be removed.
+            let Record { namespace, name, owner, scope, .. } = new;
+            new = Record { namespace, owner, scope, ..Record::new(name) };
         }
         for version in &mut new.versions {
             let before = old.record.version(&version.version);

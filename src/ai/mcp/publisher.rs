@@ -5,7 +5,8 @@
 //! replicated and expires like the endpoints.
 //!
 //! Clients that register the same address share one instance. Each therefore holds a lease on it,
-//! and the instance is removed with the last lease.
+//! and the instance is removed with the last lease. The quota of the endpoint's namespace limits
+//! the leases too.
 
 use super::client::{endpoint_request, registered_services, registration};
 use crate::Action::{Read, Write};
@@ -13,12 +14,10 @@ use crate::Verb::{Delete, Post, Put};
 use crate::store::{Instance, Service};
 use crate::{Context, Error, Response, Result, Route, naming};
 use nacre_proto::code::Code;
+use nacre_shards::budget::quota::{AI_CLIENTS_NAMESPACE, LEASE_GROUP_PREFIX};
 use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::{Address, Call, Name};
 use serde_json::json;
-
-/// The namespace of the index services, on which tenants have no permission.
-const INDEX_NAMESPACE: &str = "nacre-ai-clients";
 
 const ENDPOINTS_MAX: usize = 100;
 
@@ -45,7 +44,7 @@ fn index(cx: &Context) -> Result<Service> {
         return Err(Error::invalid(reason));
     }
     let name = naming::sha256_hex(format!("{id} {}", cx.user()).as_bytes());
-    Ok(Service::new(INDEX_NAMESPACE, "mcp", name))
+    Ok(Service::new(AI_CLIENTS_NAMESPACE, "mcp", name))
 }
 
 /// The index entry of an endpoint. Its cluster identifies the endpoint's service. A service has one
@@ -71,7 +70,8 @@ fn target(entry: &Instance) -> Option<(String, Service, Instance)> {
 /// The service that lists the leases on an endpoint.
 fn leases(service: &Service, endpoint: &Instance) -> Service {
     let key = json!([service.namespace, service.group, service.name, endpoint.ip, endpoint.port]);
-    Service::new(INDEX_NAMESPACE, "mcp-leases", naming::sha256_hex(key.to_string().as_bytes()))
+    let group = format!("{LEASE_GROUP_PREFIX}{}", service.namespace);
+    Service::new(AI_CLIENTS_NAMESPACE, group, naming::sha256_hex(key.to_string().as_bytes()))
 }
 
 /// The lease of an index entry.
@@ -101,9 +101,14 @@ async fn register(cx: &Context) -> Result<Response> {
     let (leases, mut lease) = (leases(&service, &endpoint), lease(&index, &entry));
     lease.metadata.clone_from(&endpoint.metadata);
     // The lease comes first, so that a concurrent `release` sees it or precedes the endpoint.
-    for (service, instance) in [(&leases, &lease), (&service, &endpoint), (&index, &entry)] {
-        add(cx, service, instance).await?;
+    add(cx, &leases, &lease).await?;
+    if let Err(error) = add(cx, &service, &endpoint).await {
+        if replaced.iter().all(|old| (&old.ip, old.port) != (&entry.ip, entry.port)) {
+            remove(cx, &leases, &lease).await?;
+        }
+        return Err(error);
     }
+    add(cx, &index, &entry).await?;
     for old in replaced.iter().filter(|old| (&old.ip, old.port) != (&entry.ip, entry.port)) {
         release(cx, &index, old).await?;
     }

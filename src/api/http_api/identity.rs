@@ -12,7 +12,6 @@ use nacre_proto::code::Code;
 use nacre_shards::auth::Denial;
 use nacre_shards::auth::identities::{FIRST_ADMINISTRATOR, Rights, Secret};
 use nacre_shards::durable::answer;
-use nacre_shards::durable::command::Command;
 use nacre_shards::durable::identity::change::Change;
 use nacre_shards::message::answer::{Answer, Reason};
 use nacre_shards::message::call::Call;
@@ -386,17 +385,19 @@ async fn hash(api: &Api, password: &str) -> Result<String, Refused> {
 
 /// Writes a change to the replicated log. When this returns, every core sees the change.
 async fn propose(api: &Api, change: Change<'_>) -> Result<(), Refused> {
-    let command = Command::Identity(change).encode();
-    match api.ask(Call::Propose(command)).await? {
-        Answer::Proposed(Ok(answer::Answer::Done { .. })) => Ok(()),
-        Answer::Proposed(Ok(answer::Answer::Refused(refused))) => {
+    let put = async |command| match api.ask(Call::Propose(command)).await? {
+        Answer::Proposed(Ok(answer)) => Ok(answer),
+        Answer::Proposed(Err(unready)) => Err(Refused::busy(unready.sentence())),
+        other => Err(super::unexpected(&other)),
+    };
+    match Box::pin(crate::ownership::commit(&api.tables, change, &put)).await? {
+        answer::Answer::Done { .. } | answer::Answer::Lock(_) => Ok(()),
+        answer::Answer::Refused(refused) => {
             let reason = match refused.code {
                 Code::Conflict => Reason::Conflict,
                 _ => Reason::Invalid,
             };
             Err(Refused::new(reason, Code::ParameterValidateError, refused.text))
         }
-        Answer::Proposed(Err(unready)) => Err(Refused::busy(unready.sentence())),
-        other => Err(super::unexpected(&other)),
     }
 }

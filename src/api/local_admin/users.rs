@@ -3,13 +3,12 @@
 
 use super::display;
 use super::wire::{Answered, Out, Refusal, UserChange};
-use crate::identity_names;
+use crate::{identity_names, ownership};
 use bytes::Bytes;
 use nacre_proto::code::Code;
 use nacre_shards::auth::identities::{FIRST_ADMINISTRATOR, Secret};
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::answer::{Answer, Refused};
-use nacre_shards::durable::command::Command;
 use nacre_shards::durable::identity::change::Change;
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
 use serde_json::{Value, json};
@@ -46,7 +45,7 @@ pub async fn list(tables: &Tables, out: &mut impl Out) -> Answered {
 /// The change is refused: the reason, and what to do instead.
 pub async fn change<E: Display>(
     tables: &Tables,
-    put: impl AsyncFnOnce(Bytes) -> Result<Answer, E>,
+    put: impl AsyncFn(Bytes) -> Result<Answer, E>,
     change: &UserChange,
 ) -> Answered {
     let (command, done) = match change {
@@ -68,7 +67,7 @@ pub async fn change<E: Display>(
         }
     };
     check(&command)?;
-    match put(Command::Identity(command).encode()).await {
+    match ownership::commit(tables, command, &put).await {
         Ok(Answer::Done { .. } | Answer::Lock(_)) => Ok(json!({ "user": done.0, "done": done.1 })),
         Ok(Answer::Refused(refused)) if refused.code == Code::Conflict => Err(Refusal::no(
             "an administrator already exists; find it with `nacre user list` and reset its \

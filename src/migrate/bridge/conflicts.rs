@@ -20,7 +20,7 @@ const LIST: &str = "conflicts.json";
 const REQUESTS: &str = "resolve";
 
 /// Hexadecimal digits of an id.
-const ID_DIGITS: usize = 12;
+pub const ID_DIGITS: usize = 12;
 
 /// An item that waits for a user's decision.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

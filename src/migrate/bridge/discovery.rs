@@ -42,7 +42,7 @@ pub struct Discovery<'a> {
     options: &'a Options,
     pub scanners: [Scanner<'a>; 2],
     pub instances: Arc<PersistentInstances>,
-    namespaces: BTreeSet<String>,
+    pub namespaces: BTreeSet<String>,
     count_due_ms: u64,
     list_due_ms: u64,
     /// The error of each namespace that cannot be listed, by server.

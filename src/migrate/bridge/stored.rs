@@ -8,6 +8,7 @@ use super::conflicts::{self, Conflict, ConflictList};
 use super::discovery::{Discovery, PersistentInstances};
 use super::journal::{Digest, Entry, Journal};
 use super::options::{Mode, Options, REPLICAS, SIDE_NAMES, index};
+use super::resources::Resources;
 use super::sweep::Sweep;
 use crate::http::Fault;
 use crate::item::Item;
@@ -121,6 +122,7 @@ pub struct Stored<'a> {
     directory: &'a StateDirectory,
     journal: Journal<'a>,
     discovery: Discovery<'a>,
+    resources: Resources<'a>,
     /// The cluster ids that the caches belong to; `None` before the first scan.
     clusters: Option<[Option<ClusterId>; 2]>,
     /// Namespaces and persistent instances that an import has copied.
@@ -157,6 +159,7 @@ impl<'a> Stored<'a> {
             directory,
             journal: Journal::open(directory)?,
             discovery: Discovery::new(sides, options),
+            resources: Resources::open(sides, options, directory)?,
             clusters: None,
             imported: BTreeSet::new(),
             queues: Default::default(),
@@ -208,11 +211,12 @@ impl<'a> Stored<'a> {
 
     /// Whether an item needs a second observation, or a user's request is not answered yet.
     pub fn is_waiting(&self) -> bool {
-        self.problems.values().any(|problem| match &problem.cause {
-            Cause::Unconfirmed => problem.delay_ms < RETRY_MS_MAX,
-            Cause::Conflict(conflict) => self.requests.contains_key(&conflict.id),
-            _ => false,
-        })
+        self.resources.is_waiting()
+            || self.problems.values().any(|problem| match &problem.cause {
+                Cause::Unconfirmed => problem.delay_ms < RETRY_MS_MAX,
+                Cause::Conflict(conflict) => self.requests.contains_key(&conflict.id),
+                _ => false,
+            })
     }
 
     pub fn report(&self) -> Report {
@@ -238,6 +242,7 @@ impl<'a> Stored<'a> {
                 Cause::Unconfirmed => {}
             }
         }
+        self.resources.report(&mut report);
         report
     }
 
@@ -306,6 +311,7 @@ impl<'a> Stored<'a> {
             self.paused.retain(|item| is_synced(&item));
             changes.notified.extend(self.paused.iter().cloned());
         }
+        self.resources.scan(clusters, &mut self.discovery, &mut changes, now_ms);
         // A copy can be lost again between two lists, so a difference counts without a change.
         let differing = instances.digests.iter().filter(|(_, [old, new])| old != new);
         let unnoticed = differing.filter(|(item, _)| !self.problems.contains_key(item));
@@ -323,7 +329,8 @@ impl<'a> Stored<'a> {
         if let Some(namespaces) = changes.namespaces {
             self.create_namespaces(&namespaces)?;
         }
-        self.queue_problems(now_ms)
+        self.queue_problems(now_ms)?;
+        Ok(self.resources.reconcile(&self.requests, now_ms)?)
     }
 
     /// A server that has restarted may have been restored, so its instances are read again. That
@@ -634,7 +641,8 @@ impl<'a> Stored<'a> {
             self.saved.0 = Some(list);
         }
         let open = self.problems.values().filter(|it| !matches!(it.cause, Cause::Skipped { .. }));
-        let ids: HashSet<_> = open.filter_map(|it| Some(&it.seen.as_ref()?.0)).collect();
+        let ids = open.filter_map(|it| Some(&it.seen.as_ref()?.0));
+        let ids: HashSet<_> = ids.chain(self.resources.conflicts().map(|it| &it.id)).collect();
         for (id, keep) in self.requests.extract_if(|id, _| !ids.contains(id)) {
             conflicts::remove_request(self.directory, &id, keep)?;
         }

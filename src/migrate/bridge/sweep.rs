@@ -2,6 +2,7 @@
 //! a service's settings, or a registration with equal content.
 
 use super::journal::Journal;
+use crate::ai_layout::may_be_part;
 use crate::item::Item;
 
 /// Configs, and as many persistent instances, that each scan adds.
@@ -17,7 +18,8 @@ impl Sweep {
         let mut next = Vec::new();
         for (remaining, is_of_configs) in self.0.iter_mut().zip([true, false]) {
             let is_swept = |item: &&Item| match item {
-                Item::Config(_) => is_of_configs && with_configs,
+                // A baseline from an older release may name a part of an AI resource.
+                Item::Config(name) => is_of_configs && with_configs && !may_be_part(name),
                 item => !is_of_configs && matches!(item, Item::Instance(..)),
             };
             let exists =

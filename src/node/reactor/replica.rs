@@ -9,7 +9,7 @@ use super::limits::LOOKS_UNDER_WAY_MAX;
 use super::read_barrier::ReadError;
 use crate::audit::{self, Submission};
 use crate::hooks::webhook::Queue;
-use crate::hooks::webhook::event::Write;
+use crate::hooks::webhook::event::{self, Write};
 use bytes::Bytes;
 use futures_lite::future::BoxedLocal;
 use nacre_proto::code::Code;
@@ -345,7 +345,8 @@ impl Durable {
         let Proposal { from, waiter, purpose, command } = proposal;
         let (outbox, proposals) = (self.outbox.clone(), self.proposals.clone());
         proposals.set(proposals.get() + 1);
-        let told = self.webhook.get().map(|webhook| (webhook.clone(), command.clone()));
+        let webhook = self.webhook.get().filter(|_| !event::is_concealed(&command, &self.tables));
+        let told = webhook.map(|webhook| (webhook.clone(), command.clone()));
         // Other commands are recorded by their home core, which knows the request.
         let submission = (purpose == Purpose::Care).then(|| Submission::new(None, &command));
         let answer = move |outcome: Result<Decision, Uncommitted>| {
@@ -397,7 +398,17 @@ impl Durable {
             return respond(Err(SubmitError::Group(ProposeError::Starting)));
         };
         let version = match Command::decode(&command) {
-            Ok(command) => command.required_version(),
+            Ok(command) if command.keeps_history() => command.required_version(),
+            // It is valid in every version, but the only member need not wait to omit history.
+            Ok(command) => {
+                let (roster, wanted) = (group.roster(), version::NO_HISTORY);
+                let is_alone = !roster.voters.is_empty() && roster.peers.is_empty();
+                if is_alone && wanted <= group.max_version() {
+                    wanted
+                } else {
+                    command.required_version()
+                }
+            }
             // In the log it could halt every member.
             Err(reason) => {
                 let refused = answer::Refused { code: Code::ServerError, text: reason.into() };
@@ -428,6 +439,9 @@ impl Durable {
         let ReadState { from, waiter, question } = read;
         let (outbox, state_reads) = (self.outbox.clone(), self.state_reads.clone());
         let answer = move |answer| outbox.put(Message::StateRead { to: from, waiter, answer });
+        if let Some(reply) = question.reply_without_history() {
+            return answer(Answer::StateReply(Box::new(reply)));
+        }
         let syncs_log = matches!(question, StateQuery::SyncConfigs(_)) && self.database().is_none();
         if question == StateQuery::ReadIndex || syncs_log {
             let group = self.group();

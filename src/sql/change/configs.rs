@@ -39,7 +39,7 @@ pub fn change(
         known.extend(super::capacities(session, tenants)?);
         counted = count(session, tenants, name.namespace)?;
     }
-    let verdict = decide(scratch, command, known, counted)?;
+    let mut verdict = decide(scratch, command, known, counted)?;
     let is_accepted = !matches!(verdict.answer, Answer::Refused(_));
     let mut writer = Writer { session, tenants, name, history: Vec::new(), tables: None };
     if is_accepted && !there.leftovers.is_empty() {
@@ -59,6 +59,10 @@ pub fn change(
         // A client whose CAS failed must be able to read the current content immediately.
         return Ok(Done { entries: vec![there], ..done });
     };
+    if !command.keeps_history() {
+        // Other servers find changes by their history rows, so only the contents are omitted.
+        verdict.history.iter_mut().for_each(|row| row.content = None);
+    }
     writer.remember(&verdict.history, &there)?;
     match command {
         Command::Publish(_) if gray.is_none() => {

@@ -144,10 +144,7 @@ fn uploads_are_limited() {
     let template = "x".repeat(4_000);
     let prompt = [("promptKey", "large"), ("template", &template)];
     assert_rejected(&http.post("/v3/admin/ai/prompt/draft", &prompt), 413, "the limit is");
-    let configs = || {
-        let all = [("includeInternal", "true"), ("pageNo", "1"), ("pageSize", "10")];
-        http.get("/v3/admin/cs/config/list", &all).data()["totalCount"].take()
-    };
+    let configs = || http.get("/v3/admin/core/namespace/list", &[]).data()[0]["configCount"].take();
     assert_eq!(configs(), 0);
     for (limit, count) in
         [("upload_bytes", 1), ("content_bytes", 2), ("archive", 2), ("files", 1), ("batch", 1)]

@@ -1,7 +1,8 @@
 //! Search in the sorted names, for filters whose matches are contiguous in each group.
 
+use super::Filter;
 use super::pattern::NameRange;
-use super::{Filter, INTERNAL_GROUPS};
+use crate::config::class::ENCODED_GROUPS;
 use crate::config::names::Names;
 use crate::config::table::Tables;
 use crate::key::{ConfigKey, ConfigName};
@@ -24,7 +25,11 @@ impl<'a> NameRanges<'a> {
     /// `None`: the filter compares more than names, or its matches are not contiguous.
     pub fn of(filter: &'a Filter, tables: &Tables) -> Option<Self> {
         let Filter { namespace, data_id, group, .. } = filter;
-        if !filter.is_of_names() {
+        let has_gaps = filter.hidden.as_ref().is_some_and(|hidden| match group.stretch() {
+            Some(NameRange::One(group)) => hidden.affects(group),
+            _ => true,
+        });
+        if has_gaps || !filter.is_of_names() {
             return None;
         }
         let data_id = data_id.stretch()?;
@@ -40,7 +45,7 @@ impl<'a> NameRanges<'a> {
             }
             (Some(NameRange::All), NameRange::All) => {
                 let mut all = std::mem::take(&mut places.rest);
-                for prefix in INTERNAL_GROUPS.iter().filter(|_| filter.hides_internal) {
+                for prefix in ENCODED_GROUPS.iter().filter(|_| filter.hides_encoded) {
                     let hidden = places.names.of_groups(namespace, prefix);
                     if !hidden.is_empty() {
                         places.ranges.push(all.start..hidden.start);

@@ -66,7 +66,10 @@ impl<'a> NameScan<'a> {
             if !name.is_alike() {
                 is_of_group = self.filter.matches_group(name.group());
             }
-            if !is_of_group || !self.filter.data_id.matches_bytes(name.data_id()) {
+            if !is_of_group
+                || !self.filter.data_id.matches_bytes(name.data_id())
+                || self.filter.hides(name.group(), name.data_id())
+            {
                 continue;
             }
             if self.total < self.all_max {

@@ -1,5 +1,6 @@
 //! Commands that publish and remove configs (`config.md` 3, 8, 11, 12).
 
+use crate::config::class::is_internal_group;
 use crate::config::details::Details;
 use crate::config::entry;
 use crate::config::entry::{Draft, Entry, Gray, Variant};
@@ -12,7 +13,7 @@ use crate::durable::command::{GrayDraft, Publish, Remove};
 use crate::durable::configs::{Author, Configs, Removal, Touched};
 use crate::durable::history::{Operation, Row};
 use crate::durable::kind::Context;
-use crate::durable::{Table, record};
+use crate::durable::{Table, record, version};
 use crate::key::{ConfigKey, ConfigName};
 use nacre_proto::code::Code;
 
@@ -213,12 +214,12 @@ impl Configs {
             let key = record::gray_key(remove.name, &old.name);
             cx.records.push(record::gone(Table::Gray, key));
         }
-        self.removals.push(Removal {
+        self.removals.extend((!is_internal_group(remove.name.group)).then(|| Removal {
             key: key.clone(),
             gray: removed.into(),
             at_ms: by.at_ms,
             author: Author { user: by.user.into(), ip: by.ip.into() },
-        });
+        }));
         let entry = Entry { key: key.clone(), formal, grays: grays.into() };
         self.put(entry, there.formal.is_some(), true, cx);
         cx.done()
@@ -256,6 +257,12 @@ impl Configs {
     }
 
     fn write_row(&mut self, row: &Row<'_>, key: &ConfigKey, limits: &Limits, cx: &mut Context) {
+        if limits.history_entries_max == Limits::NO_HISTORY
+            && cx.cluster_version >= version::NO_HISTORY
+        {
+            // The row of an insert takes its content from the next one, so there must be no gap.
+            return self.history.remove_all(key, &mut cx.records);
+        }
         let number = cx.revision;
         let (record, past, weight) = record::history(number, row);
         cx.records.push(record);

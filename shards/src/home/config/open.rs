@@ -48,6 +48,20 @@ impl HomeState {
                 self.counters.configs.removes += 1;
                 self.propose_for(by.purpose, ticket, command, turn)
             }
+            Call::RegistryPublish { request, by } => {
+                let asker = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
+                let (tables, rules) = (&self.config_tables, &self.settings.config);
+                let command = validate::config::registry_publish(&request, tables, rules, asker)?;
+                self.counters.configs.publishes += 1;
+                self.propose_for(by.purpose, ticket, command, turn)
+            }
+            Call::RegistryRemove { request, by } => {
+                let asker = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
+                let command =
+                    validate::config::registry_remove(&request, &self.settings.config, asker)?;
+                self.counters.configs.removes += 1;
+                self.propose_for(by.purpose, ticket, command, turn)
+            }
             Call::Namespace { id, name, description, exists } => {
                 let (id, name, description) = (&*id, &*name, &*description);
                 let draft = NamespaceDraft { at_ms: turn.now.unix_ms, id, name, description };
@@ -156,6 +170,9 @@ impl HomeState {
         command: Bytes,
         turn: &mut Turn<'_>,
     ) -> Result<(), Refused> {
+        if purpose == Purpose::OpenMany {
+            validate::config::bulk(&command, &self.config_tables)?;
+        }
         let durable = self.map.durable();
         if !self.lanes.has_room(durable, turn) {
             return Err(Refused::busy("Server is busy, please try again later."));

@@ -64,11 +64,10 @@ pub async fn show(api: &Api, input: &Input<'_>) -> Answered {
     let capacity = known(api, scope, id).await?;
     let sizes = capacity.map(|capacity| capacity.sizes).unwrap_or_default();
     serving(&api.tables)?;
-    let names = api.tables.names();
-    let usage = match scope {
+    let usage = [api.tables.names(), api.tables.internal_names()].map(|names| match scope {
         Scope::Namespace => names.of_namespace(id).len(),
         Scope::Group => names.of_group(PUBLIC, id).len(),
-    };
+    });
     let quotas = api.facts.config.quotas;
     let or = |own: u32, default: u32| if own == 0 { default } else { own };
     let name = match scope {
@@ -79,7 +78,7 @@ pub async fn show(api: &Api, input: &Input<'_>) -> Answered {
     let json = json!({
         "id": capacity.map(|known| known.created_ms.to_string()),
         "quota": or(sizes.quota, quotas.map_or(QUOTA, |quotas| quotas.namespace)),
-        "usage": usage,
+        "usage": usage[0] + usage[1],
         "maxSize": or(sizes.content_bytes, quotas.map_or(CONTENT_BYTES, |of| of.content_bytes)),
         "maxAggrCount": or(sizes.aggregate_count, AGGREGATE_COUNT),
         "maxAggrSize": or(sizes.aggregate_bytes, AGGREGATE_BYTES),

@@ -123,7 +123,7 @@ impl Comparison {
         json!({ "items": rows, "same": same, "next": next })
     }
 
-    /// Null if both have the same; `None` if the user may not read it.
+    /// Null if both have the same; `None` if the user may not read it, or it is a projection.
     fn difference(&self, (group, data_id): (&str, &str)) -> Option<Value> {
         let [here, there] = [0, 1].map(|at| {
             ConfigKey::new(ConfigName { data_id, group, namespace: &self.namespaces[at] })
@@ -137,6 +137,9 @@ impl Comparison {
             return None;
         }
         let [here, there] = [here, there].map(|key| self.tables.get(key.name()));
+        if [&here, &there].into_iter().flatten().any(|entry| !entry.class().is_user()) {
+            return None;
+        }
         let [here, there] = [&here, &there].map(|entry| formal(entry.as_deref()));
         if is_same(data_id, here, there) {
             return Some(Value::Null);

@@ -59,7 +59,7 @@ pub async fn recent(api: &Api, input: &Input<'_>) -> Answered {
     match ask(api, StateQuery::Recent { namespace, deleted, size }).await? {
         StateReply::Page { mut rows, .. } => {
             let reader = Reader::of(api, input);
-            rows.retain(|row| reader.may_read_config(&row.key));
+            rows.retain(|row| row.class().is_user() && reader.may_read_config(&row.key));
             if deleted {
                 // A database also has rows of configs that were created again.
                 let mut seen = HashSet::new();

@@ -22,6 +22,7 @@ use nacre_shards::auth::{Action, Denial, Kind, Resource};
 use nacre_shards::config::entry::Entry;
 use nacre_shards::config::search::{Filter, FullScan, NameRanges, NameScan, Pattern, ScanResult};
 use nacre_shards::key::{ConfigKey, PUBLIC};
+use nacre_shards::validate;
 use nacre_shards::validate::read::{self, serving};
 use nacre_transport::http1::{StatusCode, pause, reply};
 use serde_json::{Value, json};
@@ -250,9 +251,12 @@ fn filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, Refused> 
         types: list("type", "types").map(str::to_owned).collect(),
         content: Pattern::part(content),
         ids: Vec::new(),
-        hides_internal: api.has_ai()
+        hides_encoded: api.has_ai()
             && !is_one_group
             && input.flag("includeInternal")? != Some(true),
+        hidden: input.who.as_ref().and_then(|who| {
+            api.tables.identities().now().hidden_configs(&who.user, namespace(input))
+        }),
     };
     if input.flag("ignoreCase")? != Some(true) {
         return Ok(filter);
@@ -270,7 +274,7 @@ fn filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, Refused> 
 /// The filter of an export: like that of a list, limited to the given ids if there are any.
 pub fn export_filter(api: &Api, input: &Input<'_>) -> Result<Filter, Refused> {
     let mut filter = filter(api, input, false)?;
-    (filter.content, filter.hides_internal) = (Pattern::default(), false);
+    filter.content = Pattern::default();
     if let Some(text) = input.get("ids") {
         filter.ids = ids(text)?;
     }
@@ -303,7 +307,8 @@ pub async fn of_namespace(api: &Api, input: &Input<'_>) -> Answered {
     Ok(response::json_of(input.version, Value::from(items).to_string().into()))
 }
 
-/// Removes configs by their row ids. If the user lacks the right to one of them, none is removed.
+/// Removes configs by their row ids. If one of them is not a user's, or the user lacks the right
+/// to it, none is removed.
 pub async fn remove_ids(api: &Api, input: &Input<'_>) -> Answered {
     let text = required(input, "ids", input.get("ids"))?;
     let ids = ids(text)?;
@@ -314,6 +319,9 @@ pub async fn remove_ids(api: &Api, input: &Input<'_>) -> Answered {
     if !all.iter().all(|entry| api.may(input, Action::Write, &of_config(&entry.key))) {
         let denied = identity::denied(Denial::Forbidden, input.path);
         return Err(Fail::Written(Box::new(denied)));
+    }
+    for entry in &all {
+        validate::config::user_config(entry.key.name(), "", &api.tables).map_err(Refused::from)?;
     }
     for entry in all {
         let name = entry.key.name();

@@ -3,6 +3,7 @@
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
 use nacre_node::hooks::encryption;
+use nacre_shards::config::class::ConfigClass;
 use nacre_shards::config::details::Details;
 use nacre_shards::config::entry::{Entry, Gray, Variant};
 use nacre_shards::durable::history::Operation;
@@ -57,7 +58,7 @@ pub fn advance(variant: &Variant) -> Value {
 /// v3 `ConfigBasicInfo`.
 pub fn basic(name: ConfigName<'_>, variant: &Variant) -> Value {
     let details = variant.details();
-    json!({
+    let mut json = json!({
         "id": variant.id.to_string(),
         "namespaceId": name.namespace,
         "groupName": name.group,
@@ -67,7 +68,12 @@ pub fn basic(name: ConfigName<'_>, variant: &Variant) -> Value {
         "appName": details.app_name,
         "createTime": variant.created_ms,
         "modifyTime": variant.modified_ms,
-    })
+    });
+    // Not in Nacos: tools leave such a config alone.
+    if !ConfigClass::new(name.group, name.data_id, details.tags).is_user() {
+        json["projection"] = true.into();
+    }
+    json
 }
 
 /// v3 `ConfigDetailInfo`.

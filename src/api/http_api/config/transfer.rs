@@ -23,6 +23,7 @@ use nacre_shards::key::ConfigName;
 use nacre_shards::message::answer::Reason;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::Call as ConfigCall;
+use nacre_shards::validate;
 use nacre_transport::http1::header::{self, HeaderValue};
 use nacre_transport::http1::{DeadlineExtension, StatusCode, reply};
 use serde::Deserialize;
@@ -67,7 +68,7 @@ impl Policy {
 pub async fn export(api: &Api, input: &Input<'_>, form: Form) -> Answered {
     let filter = export_filter(api, input)?;
     let seat = api.exports.enter()?;
-    let found = walk(api, move |entry| filter.matches(entry)).await?;
+    let found = walk(api, move |entry| filter.matches(entry) && entry.class().is_user()).await?;
     let items = Items { found: found.into(), next: 0 };
     let (first, rest) = piece(Packing::new(items, form)).await?;
     let (second, rest) = piece(rest).await?;
@@ -298,8 +299,10 @@ pub async fn clone(api: &Api, input: &Input<'_>) -> Answered {
         return Ok(failed(input, Failure::NoNamespace, &target));
     }
     let ids: Vec<u64> = wanted.iter().filter_map(Cloned::id).collect();
-    let is_meant =
-        move |entry: &Entry| entry.formal.as_ref().is_some_and(|formal| ids.contains(&formal.id));
+    let is_meant = move |entry: &Entry| {
+        entry.formal.as_ref().is_some_and(|formal| ids.contains(&formal.id))
+            && entry.class().is_user()
+    };
     let found = walk(api, is_meant).await?;
     let mut items = Vec::new();
     for wanted in &wanted {
@@ -396,6 +399,11 @@ async fn put_all(
         let name = ConfigName { data_id: &item.data_id, group: &item.group, namespace: target };
         let there = name.fits() && api.tables.get(name).is_some_and(|entry| entry.formal.is_some());
         let mut named = json!({ "dataId": item.data_id, "group": item.group });
+        if let Err(error) = validate::config::user_config(name, &item.tags, &api.tables) {
+            named["reason"] = error.text.into();
+            skipped.push(named);
+            continue;
+        }
         if there && policy == Policy::Skip {
             skipped.push(named);
             continue;

@@ -2,7 +2,9 @@
 
 use super::{Format, Settings};
 use nacre_proto::code::Code;
+use nacre_shards::config::class::is_internal_group;
 use nacre_shards::config::details::Details;
+use nacre_shards::config::table::Tables;
 use nacre_shards::durable::answer::Answer as Decision;
 use nacre_shards::durable::command::Command;
 use nacre_shards::key::ConfigName;
@@ -40,6 +42,12 @@ struct ConfigChange<'a> {
     tag: &'a str,
     details: Details<'a>,
     source: [&'a str; 2],
+}
+
+/// Whether a command changes an internal config, or one of a private AI resource.
+pub fn is_concealed(command: &[u8], tables: &Tables) -> bool {
+    let name = Command::decode(command).ok().and_then(|command| config_change(&command)?.name);
+    name.is_some_and(|it| is_internal_group(it.group) || tables.identities().now().is_private(it))
 }
 
 /// One event for each config that the command changes.

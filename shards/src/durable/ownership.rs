@@ -1,0 +1,174 @@
+//! What the store knows of the owners of AI resources. `src/ai/README.md` has the record's format.
+
+use crate::auth::private::{Claim, DataIds, PrivateConfigs};
+use crate::config::class::AI_RECORD_GROUP;
+use crate::config::entry::{Entry, Variant};
+use crate::config::layout;
+use crate::config::md5::Md5;
+use crate::config::rules::Limits;
+use crate::config::table::Tables;
+use crate::durable::command::{Command, Publish};
+use crate::key::ConfigKey;
+use bytes::Bytes;
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The owner precedes every field of unbounded size, so it is within this many bytes of a record.
+const HEAD_BYTES: usize = 4_096;
+
+/// The projections of private resources. It is derived from their records and never stored.
+#[derive(Debug, Default)]
+pub(super) struct PrivateIndex {
+    /// By namespace and record.
+    claims: BTreeMap<Box<str>, BTreeMap<ConfigKey, Vec<Arc<Claim>>>>,
+    /// The namespaces whose claims differ from the published ones.
+    changed: BTreeSet<Box<str>>,
+    published: PrivateConfigs,
+}
+
+impl PrivateIndex {
+    /// Call for every change of a config.
+    pub fn update(&mut self, entry: &Entry) {
+        let name = entry.key.name();
+        if name.group != AI_RECORD_GROUP {
+            return;
+        }
+        let new = entry.formal.as_ref().and_then(|record| claims(name.data_id, record));
+        let records = self.claims.entry(name.namespace.into()).or_default();
+        if records.get(&entry.key) != new.as_ref() {
+            self.changed.insert(name.namespace.into());
+        }
+        match new {
+            Some(new) => records.insert(entry.key.clone(), new),
+            None => records.remove(&entry.key),
+        };
+        if records.is_empty() {
+            self.claims.remove(name.namespace);
+        }
+    }
+
+    pub fn clear(&mut self) {
+        self.changed.extend(std::mem::take(&mut self.claims).into_keys());
+    }
+
+    /// Call before the configs are published, so that no private one is ever readable.
+    pub fn publish(&mut self, tables: &Tables) {
+        if self.changed.is_empty() {
+            return;
+        }
+        for namespace in std::mem::take(&mut self.changed) {
+            let records = self.claims.get(&namespace).into_iter().flat_map(BTreeMap::values);
+            self.published.set(&namespace, records.flatten());
+        }
+        tables.identities().set_private(self.published.clone());
+    }
+}
+
+/// The configs of a private resource, including those that are being removed.
+fn claims(data_id: &str, record: &Variant) -> Option<Vec<Arc<Claim>>> {
+    memchr::memmem::find(head(record), b"PRIVATE")?;
+    let record: Value = serde_json::from_str(&record.content()).ok()?;
+    if record["scope"] != "PRIVATE" {
+        return None;
+    }
+    let (kind, name) = (data_id.split_once('.')?.0, record["name"].as_str()?);
+    let (retired, mut keys) = (items(&record["pending"]["retired"]), Vec::new());
+    if let Some(prefix) = layout::group_prefix(kind) {
+        let retired = retired.iter().map(|retired| &retired["version"]);
+        let versions = items(&record["versions"]).iter().chain(retired);
+        for version in versions.filter_map(|version| version["version"].as_str()) {
+            keys.push((layout::version_group(prefix, name, version), DataIds::All));
+        }
+        // Otherwise the config with this key is an application's.
+        if record["enabled"] == true && record["labels"]["latest"].is_string() {
+            let (group, data_id) = layout::index_key(kind, name);
+            keys.push((group, DataIds::One(data_id)));
+        }
+    } else if kind == "mcp" {
+        for id in retired.iter().chain([&record]).filter_map(|it| it["extra"]["id"].as_str()) {
+            let index = DataIds::One(format!("{id}-mcp-versions.json"));
+            keys.push(("mcp-server-versions".to_owned(), index));
+            for group in ["mcp-server", "mcp-tools", "mcp-resources"] {
+                let (prefix, suffix) = (format!("{id}-"), format!("-{group}.json"));
+                keys.push((group.to_owned(), DataIds::Pattern { prefix, suffix }));
+            }
+        }
+    }
+    for key in items(&record["pending"]["stale"]) {
+        let (group, data_id) = (key["group"].as_str()?, key["dataId"].as_str()?);
+        keys.push((group.to_owned(), DataIds::One(data_id.to_owned())));
+    }
+    // A key is often both current and stale, which must not count as a change.
+    keys.sort();
+    keys.dedup();
+    let owner: Arc<str> = record["owner"].as_str().unwrap_or_default().into();
+    let claim = |(group, data_ids): (String, DataIds)| {
+        Arc::new(Claim { group: group.into(), data_ids, owner: owner.clone() })
+    };
+    (!keys.is_empty()).then(|| keys.into_iter().map(claim).collect())
+}
+
+fn items(array: &Value) -> &[Value] {
+    array.as_array().map_or(&[], Vec::as_slice)
+}
+
+fn head(record: &Variant) -> &[u8] {
+    &record.escaped[..record.escaped.len().min(HEAD_BYTES)]
+}
+
+/// The records of the resources that a user owns.
+pub fn owned_by(tables: &Tables, user: &str) -> Vec<ConfigKey> {
+    // Escaping does not change these characters, so most records need not be decoded.
+    let plain = user.split(|it: char| !it.is_ascii_alphanumeric()).max_by_key(|it| it.len());
+    let finder = memchr::memmem::Finder::new(plain.unwrap_or_default());
+    let is_owned = |entry: &&Arc<Entry>| {
+        entry.key.name().group == AI_RECORD_GROUP
+            && entry.formal.as_ref().is_some_and(|record| {
+                finder.find(head(record)).is_some()
+                    && without_owner(&record.content(), user).is_some()
+            })
+    };
+    let mut keys = Vec::new();
+    for slot in tables.internal_slots() {
+        keys.extend(slot.entries().iter().filter(is_owned).map(|entry| entry.key.clone()));
+    }
+    keys
+}
+
+/// The command that takes a resource from its owner; `None` if the user does not own it. It is
+/// rejected with a conflict if the record changes first.
+pub fn release(tables: &Tables, key: &ConfigKey, user: &str) -> Option<Bytes> {
+    let entry = tables.get_any(key.name())?;
+    let record = entry.formal.as_ref()?;
+    let (content, md5) = (without_owner(&record.content(), user)?, record.md5.hex());
+    let publish = Publish {
+        at_ms: record.modified_ms,
+        limits: Limits {
+            grays_max: 0,
+            history_entries_max: Limits::NO_HISTORY,
+            history_bytes_max: u64::MAX,
+            quotas: None,
+        },
+        name: key.name(),
+        gray: None,
+        cas_md5: str::from_utf8(&md5).ok()?,
+        md5: Md5::of(&content),
+        details: record.details(),
+        content: &content,
+        comment: "",
+    };
+    Some(Command::Publish(publish).encode())
+}
+
+/// Blanks the owner in place, which keeps the record's padding and any unknown fields.
+fn without_owner(record: &str, user: &str) -> Option<String> {
+    const KEY: &str = "\"owner\":";
+    let start = record.find(KEY)? + KEY.len();
+    let rest = record[start..].trim_start().strip_prefix(&Value::from(user).to_string())?;
+    let padding = " ".repeat(record.len() - start - rest.len() - 2);
+    (!user.is_empty()).then(|| format!("{}\"\"{padding}{rest}", &record[..start]))
+}
+
+#[cfg(test)]
+mod tests;

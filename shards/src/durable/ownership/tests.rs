@@ -1,0 +1,150 @@
+//! The store's treatment of the AI registry's configs.
+
+use super::*;
+use crate::auth::identities::{Rights, Secret};
+use crate::auth::resource::of_config;
+use crate::auth::{Action, Subject};
+use crate::config::details::Details;
+use crate::config::rules::Rules;
+use crate::durable::answer::Answer;
+use crate::durable::identity::change::Change;
+use crate::durable::state::State;
+use crate::durable::{Record, version};
+use crate::key::ConfigName;
+use serde_json::json;
+
+const RECORD: (&str, &str) = (AI_RECORD_GROUP, "prompt.a.json");
+const VERSION: (&str, &str) = ("prompt__enc.61__enc.31", "content.json");
+const MIRROR: (&str, &str) = ("nacos-ai-prompt", "a.json");
+
+fn key((group, data_id): (&str, &str)) -> ConfigKey {
+    ConfigKey::from_valid(ConfigName { data_id, group, namespace: "public" })
+}
+
+/// A state whose users `alice` and `bob` have the permission `public:*:*`.
+struct Store {
+    state: State,
+    records: Vec<Record>,
+}
+
+impl Store {
+    fn new() -> Self {
+        let mut store = Self { state: State::new(Arc::default()), records: Vec::new() };
+        for name in ["alice", "bob"] {
+            let changes = [
+                Change::CreateUser { name, hash: Secret("hash") },
+                Change::AddRole { role: "all", user: name },
+                Change::AddPermission { role: "all", resource: "public:*:*", rights: Rights::Both },
+            ];
+            changes.into_iter().for_each(|it| _ = store.apply(&Command::Identity(it).encode()));
+        }
+        store
+    }
+
+    /// Returns the number of changes that listeners are notified of.
+    fn apply(&mut self, command: &[u8]) -> usize {
+        let answer = self.state.apply(1, command, &mut self.records);
+        assert!(matches!(answer, Answer::Done { .. }), "{answer:?}");
+        self.state.settle().len()
+    }
+
+    fn put(&mut self, name: (&str, &str), content: &str, history_entries_max: u32) -> usize {
+        let key = key(name);
+        let publish = Publish {
+            at_ms: 1,
+            limits: Limits { history_entries_max, ..Rules::default().limits() },
+            name: key.name(),
+            gray: None,
+            cas_md5: "",
+            md5: Md5::of(content),
+            details: Details::default(),
+            content,
+            comment: "",
+        };
+        self.apply(&Command::Publish(publish).encode())
+    }
+
+    fn readers(&self, name: (&str, &str)) -> Vec<&'static str> {
+        let (identities, key) = (self.state.tables().identities().kept(), key(name));
+        let may_read = |user: &&str| {
+            let (subject, resource) = (Subject::from(*user), of_config(&key));
+            let decision = identities.decide(&subject, Action::Read, &resource);
+            assert_eq!(identities.granted(&subject).decide(Action::Read, &resource), decision);
+            decision.is_ok()
+        };
+        ["alice", "bob"].into_iter().filter(may_read).collect()
+    }
+}
+
+fn record(scope: &str) -> Value {
+    json!({
+        "name": "a", "enabled": true, "owner": "alice", "scope": scope,
+        "labels": {"latest": "1"}, "versions": [{"version": "1", "author": "alice"}],
+    })
+}
+
+#[test]
+fn an_internal_config_is_in_no_ordinary_table_and_notifies_no_listener() {
+    let mut store = Store::new();
+    assert_eq!((store.put(RECORD, "{}", 9), store.put(MIRROR, "{}", 9)), (0, 1));
+    let (tables, key) = (store.state.tables(), key(RECORD));
+    assert!(tables.get(key.name()).is_none() && tables.get_any(key.name()).is_some());
+    assert!(tables.slot(key.name().slot()).get(key.name()).is_none());
+    assert_eq!((tables.names().len(), tables.internal_names().get(0)), (1, Some(key)));
+}
+
+#[test]
+fn history_is_omitted_only_once_every_member_omits_it() {
+    let mut store = Store::new();
+    let mut rows_after = |version, content, entries_max| {
+        store.apply(&Command::RaiseVersion { version }.encode());
+        store.put(RECORD, content, entries_max);
+        store.state.history().rows_of(&key(RECORD))
+    };
+    // The commands of older releases have a limit, and are replayed as before.
+    assert_eq!([rows_after(3, "1", 9), rows_after(3, "2", 9)], [1, 2]);
+    assert_eq!(rows_after(3, "3", Limits::NO_HISTORY), 1);
+    assert_eq!(rows_after(version::NO_HISTORY, "4", 9), 2);
+    assert_eq!(rows_after(version::NO_HISTORY, "5", Limits::NO_HISTORY), 0);
+    assert_eq!(store.state.history().bytes(), 0);
+}
+
+#[test]
+fn only_the_owner_reads_the_projections_of_a_private_resource() {
+    let (mut store, both) = (Store::new(), ["alice", "bob"]);
+    store.put(RECORD, &record("PRIVATE").to_string(), 9);
+    assert_eq!([VERSION, MIRROR].map(|it| store.readers(it)), [["alice"]; 2]);
+    assert_eq!(store.readers(("nacos-ai-prompt", "b.json")), both);
+
+    // The index is not stored, so it also covers the data of older releases.
+    store.state.clear();
+    let latest: BTreeMap<_, _> =
+        store.records.iter().map(|it| ((it.table as u8, it.key.clone()), it.clone())).collect();
+    latest.into_values().for_each(|record| store.state.load(record).unwrap());
+    store.state.loaded();
+    assert_eq!(store.readers(VERSION), ["alice"]);
+
+    let mut deleted = record("PRIVATE");
+    deleted["pending"] = json!({"retired": [{"version": deleted["versions"][0]}]});
+    (deleted["versions"], deleted["labels"]) = (json!([]), json!({}));
+    store.put(RECORD, &deleted.to_string(), 9);
+    assert_eq!((store.readers(VERSION), store.readers(MIRROR)), (vec!["alice"], both.to_vec()));
+    store.put(RECORD, &record("PUBLIC").to_string(), 9);
+    assert_eq!(store.readers(VERSION), both);
+}
+
+#[test]
+fn a_released_resource_has_no_owner_and_keeps_its_size() {
+    let (mut store, content) = (Store::new(), record("PRIVATE").to_string());
+    store.put(RECORD, &content, 9);
+    let tables = store.state.tables().clone();
+    assert!(owned_by(&tables, "ali").is_empty() && owned_by(&tables, "").is_empty());
+    assert_eq!(owned_by(&tables, "alice"), [key(RECORD)]);
+    store.apply(&release(&tables, &key(RECORD), "alice").unwrap());
+    assert!(store.readers(VERSION).is_empty() && owned_by(&tables, "alice").is_empty());
+    let entry = tables.get_any(key(RECORD).name()).unwrap();
+    let released = entry.formal.as_ref().unwrap().content();
+    let mut expected = record("PRIVATE");
+    expected["owner"] = "".into();
+    assert_eq!((released.len(), released.parse().unwrap()), (content.len(), expected));
+}

@@ -1,0 +1,97 @@
+//! The stored form of resources, which `nacre import` and `nacre bridge` copy. It bypasses scopes
+//! and validation, so it is for administrators only. Parameters and responses are those of the
+//! config API.
+
+use crate::Verb::{Delete, Get, Post};
+use crate::store::{Expect, File, Key};
+use crate::{Context, Error, Response, Result, Route};
+use nacre_shards::config::class::{ConfigClass, INTERNAL_GROUPS};
+use nacre_shards::config::entry::Entry;
+use serde_json::{Value, json};
+
+/// A permission name below `console/` is never granted to other users.
+const RESOURCE: &str = "console/ai-storage";
+
+/// The config types that the registry uses.
+const TYPES: [&str; 2] = ["json", "text"];
+
+pub fn routes() -> Vec<Route> {
+    const KEY: &str = "groupName! dataId!";
+    let routes = [
+        Route::admin_only(Get, "/storage/list", list).parameters("groupName! pageNo:i pageSize:i"),
+        Route::admin_only(Get, "/storage", get).parameters(KEY),
+        Route::admin_only(Delete, "/storage", remove).parameters(KEY),
+        Route::admin_only(Post, "/storage", put)
+            .large()
+            .parameters("&groupName! &dataId! &content! &type &appName &configTags @casMd5"),
+    ];
+    routes.map(|route| route.resource(RESOURCE.to_owned())).into()
+}
+
+fn key(cx: &Context) -> Result<Key> {
+    let key = Key::new(cx.required("groupName")?, cx.required("dataId")?);
+    let class = match cx.store().entry(cx.namespace(), &key) {
+        Some(entry) => entry.class(),
+        None => ConfigClass::new(&key.group, &key.data_id, cx.param("configTags").unwrap_or("")),
+    };
+    if class.is_user() {
+        let Key { group, data_id } = key;
+        let message = format!("config {data_id} in group {group} is not of the AI registry");
+        return Err(Error::invalid(message));
+    }
+    Ok(key)
+}
+
+fn describe(entry: &Entry, with_content: bool) -> Option<Value> {
+    let (name, formal) = (entry.key.name(), entry.formal.as_ref()?);
+    Some(json!({
+        "id": formal.id.to_string(),
+        "namespaceId": name.namespace,
+        "groupName": name.group,
+        "dataId": name.data_id,
+        "md5": String::from_utf8_lossy(&formal.md5.hex()),
+        "type": formal.details().config_type,
+        "appName": formal.details().app_name,
+        "configTags": formal.details().tags,
+        "content": with_content.then(|| formal.content()),
+    }))
+}
+
+/// The records or the contents of a namespace, sorted by data ID.
+async fn list(cx: &Context) -> Result<Response> {
+    let (group, page) = (cx.required("groupName")?, cx.page(100)?);
+    if !INTERNAL_GROUPS.contains(&group) {
+        return Err(Error::invalid(format!("groupName must be {}", INTERNAL_GROUPS.join(" or "))));
+    }
+    let (store, namespace) = (cx.store(), cx.namespace());
+    let keys = store.list(namespace, group);
+    let total = keys.len();
+    let entries = page.slice(keys).into_iter().filter_map(|key| store.entry(namespace, &key));
+    let items: Vec<_> = entries.filter_map(|entry| describe(&entry, false)).collect();
+    Ok(Response::page(total, page, items))
+}
+
+/// `null` if there is none, because 404 identifies a server without this route.
+async fn get(cx: &Context) -> Result<Response> {
+    let entry = cx.store().entry(cx.namespace(), &key(cx)?);
+    Ok(Response::data(entry.and_then(|entry| describe(&entry, true))))
+}
+
+/// Replaces an existing config only if `casMd5` is its MD5.
+async fn put(cx: &Context) -> Result<Response> {
+    let text = |name| cx.param(name).unwrap_or_default().to_owned();
+    let file = File {
+        key: key(cx)?,
+        content: cx.required("content")?.to_owned(),
+        config_type: TYPES.into_iter().find(|it| Some(*it) == cx.param("type")).unwrap_or("text"),
+        tags: text("configTags"),
+        app_name: text("appName"),
+    };
+    cx.store().put(cx.namespace(), &file, Expect::from(cx.header("casmd5"))).await?;
+    Ok(Response::data(true))
+}
+
+async fn remove(cx: &Context) -> Result<Response> {
+    cx.store().remove(cx.namespace(), &key(cx)?).await?;
+    Ok(Response::data(true))
+}

@@ -1,0 +1,181 @@
+//! The records and contents of AI resources on one server.
+//!
+//! nacre serves them only below [`STORAGE`]. Older releases lack that path and serve them as
+//! configs. Nacos has none, but keeps scopes in its tables from 3.3 on: a record is derived for
+//! each of its private MCP servers.
+
+use super::ai;
+use super::ai_layout::{self, MCP_INDEX_GROUP};
+use super::configs::{Config, LIST, Listing, Name, PAGE_ROWS, Row};
+use super::http::{Fault, Method};
+use super::side::{Side, rows, text};
+use nacre_shards::config::class::{AI_RECORD_GROUP, is_internal_group};
+use nacre_shards::config::layout::resource_key;
+use nacre_shards::config::md5::Md5;
+use serde_json::{Value, json};
+
+const STORAGE: &str = "/v3/admin/ai/storage";
+
+/// The user is no administrator, or the registry is disabled.
+pub fn is_unavailable(fault: &Fault) -> bool {
+    matches!(fault.status, 403 | 501)
+}
+
+/// `None` if the server lacks the path.
+fn if_supported<T>(result: Result<T, Fault>) -> Result<Option<T>, Fault> {
+    match result {
+        Err(fault) if fault.status == 404 => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+impl Side {
+    /// The records or the contents of a namespace.
+    ///
+    /// # Errors
+    /// A request fails; see also [`is_unavailable`].
+    pub fn internal_configs(&self, namespace: &str, group: &str) -> Result<Vec<Row>, Fault> {
+        let row = |data_id, id, md5, kind| {
+            let name = Name { namespace: namespace.to_owned(), group: group.to_owned(), data_id };
+            Row { name, id, md5, kind: Some(kind) }
+        };
+        let mut found = Vec::new();
+        if !self.is_nacre() {
+            if group == AI_RECORD_GROUP {
+                for (data_id, record) in self.derived_records(namespace, None)? {
+                    found.push(row(data_id, String::new(), Md5::of(&record), "json".to_owned()));
+                }
+            }
+            return Ok(found);
+        }
+        let (path, size) = (format!("{STORAGE}/list"), PAGE_ROWS.to_string());
+        for number in 1_usize.. {
+            let page_number = number.to_string();
+            let paging = [("pageNo", &*page_number), ("pageSize", &*size)];
+            let pairs = [[self.tenant(namespace), self.group(group)], paging].concat();
+            let list = |path| self.http.json(Method::Get, path, &pairs, &[]);
+            let page = if_supported(list(&path))?.map_or_else(|| list(LIST.third), Ok)?;
+            for value in rows(&page, &["pageItems"]) {
+                let [data_id, id, md5, kind] =
+                    ["dataId", "id", "md5", "type"].map(|member| text(value, &[member]));
+                let md5 =
+                    Md5::parse(&md5).ok_or_else(|| Fault::rejected("invalid MD5 in a list"))?;
+                found.push(row(data_id, id, md5, kind));
+            }
+            if page["pagesAvailable"].as_u64().is_none_or(|pages| number as u64 >= pages) {
+                break;
+            }
+        }
+        Ok(found)
+    }
+
+    /// A record or content, in the format of the config API; `null` if it does not exist. `None`
+    /// if the config API has the answer.
+    pub(super) fn internal_detail(&self, name: &Name) -> Result<Option<Value>, Fault> {
+        if !is_internal_group(&name.group) {
+            return Ok(None);
+        }
+        if self.is_nacre() {
+            return if_supported(self.http.json(Method::Get, STORAGE, &self.named(name), &[]));
+        }
+        let record = self.derived_records(&name.namespace, Some(&name.data_id))?.pop();
+        Ok(record.map(|(_, content)| json!({ "content": content, "type": "json" })))
+    }
+
+    /// Publishes a config of a resource that has a record. See [`Side::publish`].
+    ///
+    /// # Errors
+    /// A request fails, or the condition does not hold.
+    pub fn publish_part(
+        &self,
+        name: &Name,
+        config: &Config,
+        old: Option<Md5>,
+    ) -> Result<(), Fault> {
+        let publish = || self.publish_at(STORAGE, name, config, old, None);
+        match self.is_nacre() && if_supported(publish())?.is_some() {
+            true => Ok(()),
+            false => self.publish(name, config, old, None),
+        }
+    }
+
+    /// Removes a config of a resource that has a record.
+    ///
+    /// # Errors
+    /// A request fails.
+    pub fn remove_part(&self, name: &Name) -> Result<(), Fault> {
+        let remove = || self.http.json(Method::Delete, STORAGE, &self.named(name), &[]);
+        match self.is_nacre() && if_supported(remove())?.is_some() {
+            true => Ok(()),
+            false => self.remove_config(name),
+        }
+    }
+
+    /// The data IDs and records of the private MCP servers of a Nacos, or of one of them.
+    fn derived_records(
+        &self,
+        namespace: &str,
+        only: Option<&str>,
+    ) -> Result<Vec<(String, String)>, Fault> {
+        let mut records = Vec::new();
+        for server in ai::private_servers(self, namespace)? {
+            let name = text(&server, &["mcpName", "name"]);
+            let data_id = ai_layout::record_name(namespace, &resource_key("mcp", &name)).data_id;
+            if only.is_none_or(|only| only == data_id)
+                && let Some((id, index)) =
+                    self.mcp_index(namespace, &name, server["id"].as_str())?
+            {
+                records.push((data_id, derive_record(&text(&server, &["owner"]), &id, &index)));
+            }
+        }
+        Ok(records)
+    }
+
+    /// The ID and the versions file of an MCP server.
+    fn mcp_index(
+        &self,
+        namespace: &str,
+        server: &str,
+        id: Option<&str>,
+    ) -> Result<Option<(String, Value)>, Fault> {
+        const SUFFIX: &str = "-mcp-versions.json";
+        let mut ids: Vec<String> = id.map(str::to_owned).into_iter().collect();
+        if ids.is_empty() {
+            self.each_config(namespace, Listing::Visible, &mut |rows, _| {
+                let indexes = rows.iter().filter(|row| row.name.group == MCP_INDEX_GROUP);
+                let found = indexes.filter_map(|row| row.name.data_id.strip_suffix(SUFFIX));
+                ids.extend(found.map(str::to_owned));
+                Ok::<(), Fault>(())
+            })?;
+        }
+        for id in ids {
+            let (namespace, group) = (namespace.to_owned(), MCP_INDEX_GROUP.to_owned());
+            let name = Name { namespace, group, data_id: format!("{id}{SUFFIX}") };
+            let index = self.config(&name)?.and_then(|it| it.content.parse::<Value>().ok());
+            if let Some(index) = index.filter(|index| index["name"] == server) {
+                return Ok(Some((id, index)));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// The record of a private server whose versions exist only in Nacos' layout.
+fn derive_record(owner: &str, id: &str, index: &Value) -> String {
+    let version = |detail: &Value| {
+        json!({
+            "version": detail["version"], "status": "online", "author": owner, "commitMessage": "",
+            "createTime": 0, "updateTime": 0, "publishTime": 0, "content": null,
+        })
+    };
+    let latest = index["latestPublishedVersion"].as_str();
+    let rest = json!({
+        "schemaVersion": 1, "revision": 1, "name": index["name"],
+        "enabled": index["enabled"] != false, "description": text(index, &["description"]),
+        "from": "", "bizTags": [], "extra": { "id": id }, "createTime": 0, "updateTime": 0,
+        "labels": latest.map_or(json!({}), |latest| json!({ "latest": latest })),
+        "versions": rows(index, &["versionDetails"]).iter().map(version).collect::<Value>(),
+    });
+    // The store looks for the owner and the scope at the start.
+    format!(r#"{{"owner":{},"scope":"PRIVATE",{}"#, json!(owner), &rest.to_string()[1..])
+}

@@ -1,0 +1,203 @@
+//! The AI resources of one namespace on both servers, and the copy of one of them.
+
+use super::super::journal::Digest;
+use super::plan::Parts;
+use crate::ai_layout::{self, Id, Layout, Stage};
+use crate::configs::{Config, Listing, Name, Row};
+use crate::copy_ai::copy_config;
+use crate::http::Fault;
+use crate::side::{Side, rows};
+use nacre_shards::config::class::{ConfigClass, is_internal_group};
+use nacre_shards::config::layout::PROMPT_INDEX_GROUP;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+pub struct Snapshot<'a> {
+    sides: [&'a Side; 2],
+    namespace: String,
+    layouts: [Layout; 2],
+    /// The configs of each resource on each server, in the order of writing, without tombstones.
+    pub resources: BTreeMap<Id, [Vec<Row>; 2]>,
+}
+
+impl<'a> Snapshot<'a> {
+    pub fn read(sides: [&'a Side; 2], namespace: &str, jobs: usize) -> Result<Self, Fault> {
+        let layout = |side: &Side| {
+            let mut configs = Vec::new();
+            side.each_config(namespace, Listing::WithInternal, &mut |mut rows, _| {
+                rows.retain(|row| ai_layout::is_registry_group(&row.name.group));
+                configs.append(&mut rows);
+                Ok::<(), Fault>(())
+            })?;
+            Layout::read(configs, jobs, |name| Ok(side.config(name)?.map(|it| it.content)))
+        };
+        let layouts = [layout(sides[0])?, layout(sides[1])?];
+        let mut resources = BTreeMap::<Id, [Vec<Row>; 2]>::new();
+        for (at, layout) in layouts.iter().enumerate() {
+            for (name, row) in &layout.configs {
+                let owner = [at, 1 - at]
+                    .into_iter()
+                    .find_map(|at| layouts[at].owner(&name.group, &name.data_id));
+                let Some(id) = owner.filter(|_| !layout.tombstones.contains(name)) else {
+                    continue;
+                };
+                let configs = &mut resources.entry(id.clone()).or_default()[at];
+                configs.extend((!layout.deleting.contains(id)).then(|| row.clone()));
+            }
+        }
+        resources.values_mut().flatten().for_each(|it| it.sort_by_key(|row| Stage::new(&row.name)));
+        Ok(Self { sides, namespace: namespace.to_owned(), layouts, resources })
+    }
+
+    /// Whether a config is copied only with its resource. Applications also use the group of
+    /// prompts' mirrors.
+    pub fn contains(&self, name: &Name) -> bool {
+        let Name { group, data_id, .. } = name;
+        self.layouts.iter().any(|layout| layout.owner(group, data_id).is_some())
+            || (group != PROMPT_INDEX_GROUP && !ConfigClass::from_key(group, data_id).is_user())
+    }
+
+    pub fn row(&self, at: usize, name: &Name) -> Option<&Row> {
+        self.layouts[at].configs.get(name)
+    }
+
+    pub fn title(&self, id: &Id) -> String {
+        let title = self.layouts.iter().find_map(|layout| layout.titles.get(id));
+        let title =
+            title.cloned().unwrap_or_else(|| format!("AI resource {} {id}", self.namespace));
+        nacre_runtime::escape::line(&title).to_string()
+    }
+
+    /// Whether both servers store records. Nacos stores only the online versions of public MCP
+    /// servers and agent cards.
+    fn is_whole(&self) -> bool {
+        self.sides.iter().all(|side| side.is_nacre())
+    }
+
+    fn record(&self, at: usize, id: &Id) -> Option<&Value> {
+        self.layouts[at].records.get(id)
+    }
+
+    fn is_private(&self, at: usize, id: &Id) -> bool {
+        self.record(at, id)
+            .is_some_and(|it| it["scope"] == "PRIVATE" && !ai_layout::is_tombstone(it))
+    }
+
+    /// Why the resource of one server cannot be copied to the other.
+    pub fn omission(&self, at: usize, id: &Id) -> Option<&'static str> {
+        if self.is_whole() || !self.layouts[at].titles.contains_key(id) {
+            None
+        } else if !id.starts_with("mcp.") && !id.starts_with("agent.") {
+            Some("Nacos does not store this type as configs")
+        } else {
+            self.is_private(at, id).then_some("it is private, and configs carry no scope")
+        }
+    }
+
+    /// The configs of a resource that both servers can have.
+    fn shared(&self, at: usize, id: &Id) -> Vec<&Row> {
+        let configs = self.resources.get(id).map_or(&[][..], |configs| &configs[at]);
+        let is_shared = |row: &&Row| self.is_whole() || !is_internal_group(&row.name.group);
+        configs.iter().filter(is_shared).filter(|_| self.omission(at, id).is_none()).collect()
+    }
+
+    pub fn parts(&self, id: &Id) -> [Parts; 2] {
+        let part = |Row { name, md5, .. }: &Row| {
+            (format!("{} {}", name.group, name.data_id), Digest::from(*md5))
+        };
+        [0, 1].map(|at| self.shared(at, id).into_iter().map(part).collect())
+    }
+
+    fn index(&self, id: &Id) -> Option<&Name> {
+        let configs = self.resources.get(id)?.iter().flatten();
+        configs.map(|row| &row.name).find(|name| Stage::new(name) == Stage::Index)
+    }
+
+    /// The newest history row of the resource's index on the old server, if that is Nacos.
+    pub fn nacos_revision(&self, id: &Id) -> Result<u64, Fault> {
+        let index = self.index(id).filter(|_| !self.sides[0].is_nacre());
+        index.map_or(Ok(0), |name| Ok(self.sides[0].revision(name)?.number))
+    }
+
+    /// Whether the state on a server is older than the baseline, as after a restore or a stale
+    /// read. A resource that is missing without a recorded deletion is older too.
+    pub fn is_outdated(&self, at: usize, id: &Id, nacos_revision: u64) -> Result<bool, Fault> {
+        let revision = |at| self.record(at, id).and_then(|record| record["revision"].as_u64());
+        let is_live = |record| !ai_layout::is_tombstone(record);
+        if self.is_whole() && self.record(1 - at, id).is_some_and(is_live) {
+            return Ok(revision(at) < revision(1 - at));
+        }
+        if self.record(at, id).is_some() {
+            return Ok(false);
+        }
+        let Some(index) = self.index(id) else { return Ok(false) };
+        let found = self.sides[at].revision(index)?;
+        let is_lost = self.row(at, index).is_none() && !found.is_deletion;
+        // Old history rows expire, so their absence proves nothing.
+        Ok(is_lost || (at == 0 && (1..nacos_revision).contains(&found.number)))
+    }
+
+    /// The configs that a copy replaces or removes on the target, for the write log.
+    pub fn replaced(&self, from: usize, id: &Id) -> Result<Value, Fault> {
+        let mut replaced = Vec::new();
+        for Row { name, md5, .. } in &self.resources[id][1 - from] {
+            if self.shared(from, id).iter().all(|row| (&row.name, &row.md5) != (name, md5)) {
+                let config = self.sides[1 - from].config(name)?;
+                if config.as_ref().is_none_or(|config| config.md5() != *md5) {
+                    return Err(Fault::lost("it changed on the target before the write"));
+                }
+                replaced.push(json!({ "name": name, "config": config }));
+            }
+        }
+        Ok(replaced.into())
+    }
+
+    /// Makes the resource on the other server equal to that on `from`. The record follows its
+    /// contents, and exists as long as any config in Nacos' layout does.
+    pub fn copy(&self, from: usize, id: &Id) -> Result<(), Fault> {
+        let (to, wanted) = (1 - from, self.shared(from, id));
+        let (source, target) = (self.sides[from], self.sides[to]);
+        let is_record = |row: &Row| Stage::new(&row.name) == Stage::Record;
+        let has_record = wanted.iter().any(|row| is_record(row));
+        let mut extra: Vec<&Row> = self.resources[id][to].iter().collect();
+        extra.retain(|row| wanted.iter().all(|it| it.name != row.name));
+        let record = extra.iter().find(|row| is_record(row)).copied();
+        let tombstone = record.map(|_| self.tombstone(to, id)).transpose()?;
+        let remove = |row: &Row| match has_record || record.is_some() {
+            true => target.remove_part(&row.name),
+            false => target.remove_config(&row.name),
+        };
+        let stages = |range: std::ops::RangeInclusive<Stage>| {
+            extra.iter().rev().copied().filter(move |row| range.contains(&Stage::new(&row.name)))
+        };
+        stages(Stage::Version..=Stage::Index).try_for_each(remove)?;
+        if let Some((row, tombstone)) = record.zip(tombstone) {
+            target.publish_part(&row.name, &tombstone, Some(row.md5))?;
+        }
+        for row in wanted {
+            let there = self.row(to, &row.name);
+            if there.is_none_or(|there| there.md5 != row.md5) {
+                copy_config(source.config(&row.name)?, target, row, there, has_record)?;
+            }
+        }
+        stages(Stage::Content..=Stage::Content).try_for_each(remove)
+    }
+
+    /// Replaces a record that the source lacks. The registry then serves Nacos' layout.
+    fn tombstone(&self, at: usize, id: &Id) -> Result<Config, Fault> {
+        let mut record = self.record(at, id).cloned().unwrap_or_default();
+        let is_online = rows(&record, &["versions"]).iter().all(|it| it["status"] == "online");
+        if !record.is_object() || (!self.is_whole() && (!is_online || self.is_private(at, id))) {
+            return Err(Fault::rejected(
+                "it is private there, or has drafts or offline versions; change or delete it there",
+            ));
+        }
+        record = json!({
+            "schemaVersion": 1, "revision": record["revision"].as_u64().unwrap_or(0) + 1,
+            "name": record["name"], "enabled": true, "owner": "", "scope": "PUBLIC",
+            "description": "", "from": "", "bizTags": [], "labels": {}, "versions": [],
+            "createTime": 0, "updateTime": 0,
+        });
+        Ok(Config { content: record.to_string(), kind: "json".to_owned(), ..Config::default() })
+    }
+}

@@ -1,0 +1,127 @@
+//! What the config APIs and bulk tools can do with the registry's configs, and who owns them.
+
+use crate::ai::lifecycle::Prompt;
+use crate::ai::support::*;
+use serde_json::{Value, json};
+
+const CONFIG: &str = "/v3/admin/cs/config";
+
+/// The groups of the rows of a page or an array, sorted.
+fn groups(list: &Value) -> Vec<String> {
+    let rows = list.as_array().or(list["pageItems"].as_array()).expect("a list");
+    let mut groups: Vec<_> =
+        rows.iter().map(|it| it["groupName"].as_str().unwrap().into()).collect();
+    groups.sort();
+    groups
+}
+
+#[test]
+fn internal_configs_are_reachable_only_through_the_registry() {
+    let (node, name) = (shared(), "isolated");
+    let (admin, writer) = (node.admin(0), node.user(0, name, &[("public:*:*", "rw")]));
+    let prompt = Prompt(&admin, name);
+    prompt.draft("1", "isolated-draft").data();
+    let (group, data_id) = ("nacre-ai-record", "prompt.isolated.json");
+    let key = [("groupName", group), ("dataId", data_id), ("group", group)];
+    for path in ["/v1/cs/configs", "/v2/cs/config", CONFIG, "/v3/console/cs/config"] {
+        assert!(!admin.get(path, &key).text().contains("schemaVersion"), "{path}");
+        for method in ["POST", "DELETE"] {
+            let reply = admin.send(method, path, &[&key[..], &[("content", "x")]].concat());
+            assert!(reply.text().contains("reserved for the AI registry"), "{path}: {reply:?}");
+        }
+    }
+    let (grpc, request) =
+        (admin.grpc(), json!({"group": group, "dataId": data_id, "content": "x"}));
+    for (kind, code) in [("Query", 300), ("Publish", 400), ("Remove", 400)] {
+        assert_eq!(grpc.call(&format!("Config{kind}Request"), request.clone())["errorCode"], code);
+    }
+    for filter in [("groupName", group), ("configDetail", "isolated-draft")] {
+        let fields = [filter, ("search", "blur"), ("includeInternal", "true")];
+        assert_eq!(admin.get(&format!("{CONFIG}/list"), &fields).data()["totalCount"], 0);
+    }
+    assert_eq!(admin.get("/v3/admin/cs/history/list", &key).data()["totalCount"], 0);
+    assert_eq!(writer.get("/v3/admin/ai/storage", &key).status, 403);
+    assert_eq!(prompt.record()["revision"], 2);
+}
+
+#[test]
+fn bulk_tools_leave_projections_alone_and_the_registry_leaves_no_history() {
+    let (http, namespace) = (shared().admin(0), ("namespaceId", "isolated-bulk"));
+    http.post("/v3/admin/core/namespace", &[namespace, ("namespaceName", "isolated-bulk")]).data();
+    let prompt = Prompt(&http, "bulk");
+    let release = |version| {
+        prompt.send("POST", "", &[namespace, ("version", version), ("template", "text")]).data()
+    };
+    let own = [namespace, ("groupName", "agent"), ("dataId", "own.yaml"), ("content", "a: 1")];
+    http.post(CONFIG, &own).data();
+    release("1");
+    let archive = http.get(&format!("{CONFIG}/export"), &[namespace]);
+    let files = zip::ZipArchive::new(std::io::Cursor::new(&archive.body)).unwrap();
+    let names: Vec<_> =
+        files.file_names().flatten().filter(|name| !name.starts_with('.')).collect();
+    assert_eq!(names, ["agent/own.yaml"]);
+
+    let listed = http.get(&format!("{CONFIG}/list"), &[namespace]).data();
+    let [own, mirror] = &listed["pageItems"].as_array().unwrap()[..] else { panic!("{listed}") };
+    assert_eq!((&own["projection"], &mirror["projection"]), (&Value::Null, &json!(true)));
+    let ids = [own, mirror].map(|row| row["id"].as_str().unwrap()).join(",");
+    assert_eq!(http.delete(&format!("{CONFIG}/batch"), &[("ids", &ids)]).status, 400);
+
+    let entries = [("nacos-ai-prompt", "bulk.json"), ("nacre-ai-record", "prompt.bulk.json")];
+    let mut zip = zip::ZipWriter::new(std::io::Cursor::new(Vec::new()));
+    for (group, data_id) in entries {
+        zip.start_file(format!("{group}/{data_id}"), zip::write::SimpleFileOptions::default())
+            .unwrap();
+        std::io::Write::write_all(&mut zip, b"{}").unwrap();
+    }
+    let fields = [("import", "true"), ("namespace", namespace.1), ("policy", "OVERWRITE")];
+    let path = format!("/v1/cs/configs?{}", fields.map(|(k, v)| format!("{k}={v}")).join("&"));
+    let report = http.upload(&path, &[], "old.zip", zip.finish().unwrap().get_ref()).json();
+    assert_eq!([&report["data"]["succCount"], &report["data"]["skipCount"]], [0, 2], "{report}");
+
+    release("2");
+    let mirror = [namespace, ("groupName", "nacos-ai-prompt"), ("dataId", "bulk.json")];
+    assert_eq!(http.get("/v3/admin/cs/history/list", &mirror).data()["totalCount"], 0);
+    assert_eq!(groups(&http.get("/v3/console/cs/history/recent", &[namespace]).data()), ["agent"]);
+}
+
+#[test]
+fn a_private_resource_belongs_to_its_owner_and_not_to_the_name() {
+    let (node, name) = (shared(), "isolated-owner");
+    let all = [("public:*:*", "rw")];
+    let (admin, owner) = (node.admin(0), node.user(0, name, &all));
+    let other = node.user(0, "isolated-other", &all);
+    let prompt = Prompt(&owner, name);
+    prompt.release("1", "isolated-secret").data();
+    // How often each way of reading finds the resource.
+    let found = |http: &Http| {
+        let group = prompt.group("1");
+        let query = json!({"group": group, "dataId": "content.json"});
+        let list = |filter: Fields<'_>| {
+            let fields = [&[("search", "blur"), ("includeInternal", "true")], filter].concat();
+            http.get(&format!("{CONFIG}/list"), &fields).data()["totalCount"] != 0
+        };
+        let mirror = [("group", "nacos-ai-prompt"), ("dataId", "isolated-owner.json")];
+        let find = [("text", "isolated-secret"), ("contents", "true")];
+        [
+            Prompt(http, name).latest().is_some(),
+            http.get("/v1/cs/configs", &mirror).status == 200,
+            http.grpc().call("ConfigQueryRequest", query)["errorCode"] == 0,
+            list(&[("configDetail", "isolated-secret")]),
+            list(&[("dataId", "isolated-owner*")]),
+            http.get("/v3/console/nacre/find", &find).data()["configs"] != json!([]),
+        ]
+    };
+    assert_eq!(found(&other), [true; 6]);
+    prompt.send("PUT", "/scope", &[("scope", "PRIVATE")]).data();
+    assert_eq!([&other, &owner, &admin].map(found), [[false; 6], [true; 6], [true; 6]]);
+
+    admin.delete("/v3/auth/user", &[("username", name)]).data();
+    assert_eq!(Prompt(&admin, name).record()["owner"], "");
+    // The state after a deletion by an older release.
+    let mut record = Prompt(&admin, name).record();
+    record["owner"] = name.into();
+    admin.set_config("nacre-ai-record", "prompt.isolated-owner.json", &record.to_string());
+    let successor = node.user(0, name, &all);
+    assert_eq!([&successor, &admin].map(found), [[false; 6], [true; 6]]);
+}
