@@ -9,7 +9,7 @@ use nacre_shards::config::table::{Slot, Tables};
 use nacre_shards::key::{ConfigName, SLOTS};
 use nacre_shards::message;
 use nacre_shards::message::call::Call;
-use nacre_shards::message::config::By;
+use nacre_shards::message::config::{BatchAction, BatchItem, BatchRequest, By};
 use nacre_shards::message::waiter::Purpose;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -101,14 +101,45 @@ impl Configs {
     }
 }
 
-/// Publishes content on the condition that the config is still `current`, and keeps its type,
-/// description and other attributes.
+/// Publishes content, or deletes the config, on the condition that it is still `current`.
+pub fn write_exactly(
+    namespace: &str,
+    place: &Place,
+    content: Option<String>,
+    current: Option<&Config>,
+) -> Call {
+    let action = if content.is_some() { BatchAction::Publish } else { BatchAction::Delete };
+    let request = *update_request(namespace, place, content.unwrap_or_default(), current);
+    let base_md5 = current.map(stored_md5).unwrap_or_default();
+    let batch = Box::new(BatchRequest {
+        namespace: namespace.to_owned(),
+        source: String::new(),
+        dry_run: false,
+        items: vec![BatchItem { action, base_md5, request }],
+    });
+    Call::Config(message::config::Call::Batch { batch, by: author() })
+}
+
+/// Publishes content unless the config exists and is no longer `current`.
 pub fn publish(namespace: &str, place: &Place, content: String, current: Option<&Config>) -> Call {
-    let mut request = publish_request(namespace, place, content);
+    let mut request = update_request(namespace, place, content, current);
     // Any MD5 matches an absent config, and that of empty content matches no existing one.
-    let stored_md5 =
-        |config: &Config| String::from_utf8_lossy(&config.variant.md5.hex()).into_owned();
     request.cas_md5 = Some(current.map_or_else(|| md5(""), stored_md5).into());
+    Call::Config(message::config::Call::Publish { request, by: author() })
+}
+
+fn stored_md5(config: &Config) -> String {
+    String::from_utf8_lossy(&config.variant.md5.hex()).into_owned()
+}
+
+/// A publish that keeps the config's type, description and other attributes.
+fn update_request(
+    namespace: &str,
+    place: &Place,
+    content: String,
+    current: Option<&Config>,
+) -> Box<ConfigPublishRequest<'static>> {
+    let mut request = publish_request(namespace, place, content);
     if let Some(details) = current.map(|config| config.variant.details()) {
         let attributes = [
             ("type", details.config_type),
@@ -122,7 +153,7 @@ pub fn publish(namespace: &str, place: &Place, content: String, current: Option<
         let attributes = attributes.map(|(name, value)| (text(name), text(value)));
         request.addition = Pairs(attributes.into_iter().collect());
     }
-    Call::Config(message::config::Call::Publish { request, by: author() })
+    request
 }
 
 /// Saves a value that is about to be replaced in Kubernetes.

@@ -132,7 +132,14 @@ impl CoreSide {
                 current.unwrap_or((status.term, status.last_log.unwrap_or(0)));
             election.set(Some((term, applied_at_election)));
             let (cluster, applied) = (status.cluster, status.applied.unwrap_or(0));
-            turn.set_position(Position { cluster, session, applied_at_election, applied });
+            let cluster_version = durable.cluster_version();
+            turn.set_position(Position {
+                cluster,
+                session,
+                applied_at_election,
+                applied,
+                cluster_version,
+            });
             // Until a new leader has applied its log, recent configs look deleted or reverted.
             turn.set((durable.tables.is_ready() && applied >= applied_at_election).then_some(term));
         });

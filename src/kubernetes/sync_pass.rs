@@ -18,6 +18,7 @@ use super::world::World;
 use nacre_node::hooks::encryption::is_meant as is_encrypted;
 use nacre_reconcile::{ClusterId, Observation, Replica, Version};
 use nacre_shards::durable::answer::Uncommitted;
+use nacre_shards::durable::version::BATCHES;
 use nacre_shards::message::answer::Answer;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -320,20 +321,29 @@ impl Pass<'_> {
     fn write_configs(&self, items: &[Item], snapshot: &Snapshot) -> Result<WriteResults, Stopped> {
         let (mut results, mut places, mut calls) = (WriteResults::new(), Vec::new(), Vec::new());
         let namespace = self.namespace();
+        // A batch would raise the version of a standalone node, and so prevent its rollback.
+        let has_batches = self.turn.position().cluster_version >= BATCHES;
         for item in items {
             let Action::Write { target: Replica::Local, .. } = item.action else { continue };
             let (place, current) = (&item.place, snapshot.configs.get(&item.place));
-            if let Some(content) = snapshot.remote_content(place) {
-                places.push(place);
-                calls.push(configs::publish(namespace, place, content, current));
-                continue;
-            }
-            // Removal takes no condition, so the config is read again immediately before it.
-            let result = match self.configs.get(namespace, place).as_ref() == current {
-                true => outcome(&self.shards.ask_one(configs::remove(namespace, place))?),
-                false => Err(WriteError::Superseded),
+            let call = match snapshot.remote_content(place) {
+                content if has_batches => {
+                    configs::write_exactly(namespace, place, content, current)
+                }
+                // Single writes check less, so the config is read again immediately before them.
+                _ if self.configs.get(namespace, place).as_ref() != current => {
+                    results.insert(place.clone(), Err(WriteError::Superseded));
+                    continue;
+                }
+                Some(content) => configs::publish(namespace, place, content, current),
+                None => {
+                    let answer = self.shards.ask_one(configs::remove(namespace, place))?;
+                    results.insert(place.clone(), outcome(&answer));
+                    continue;
+                }
             };
-            results.insert(place.clone(), result);
+            places.push(place);
+            calls.push(call);
         }
         for (place, answer) in places.into_iter().zip(self.shards.ask(calls)?) {
             let has_changed =

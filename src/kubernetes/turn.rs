@@ -15,6 +15,7 @@ pub struct Position {
     /// The last index of the log when this node was elected, and the last one applied.
     pub applied_at_election: u64,
     pub applied: u64,
+    pub cluster_version: u16,
 }
 
 impl Position {
