@@ -10,3 +10,4 @@ mod outgoing;
 mod relay;
 mod support;
 mod throttling;
+mod writers;

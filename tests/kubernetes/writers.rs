@@ -1,0 +1,174 @@
+//! Every writer of configs at once: no acknowledged change of one is undone by another without a
+//! conflict or an explicit overwrite. `NACRE_WRITERS_SEED` selects another sequence of steps.
+//!
+//! A change appends a unique line to the content that its writer last saw, which is often outdated.
+//! So each version in the history must keep the lines of its predecessor. The bridge and the
+//! ConfigMap sync run concurrently with the steps.
+
+mod steps;
+mod stores;
+
+use crate::kubernetes::support::{CONFIGURATIONS, MAPS, Namespace, must, until};
+use nacre_testkit::random::Random;
+use nacre_testkit::server::{Server, binary};
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use std::process::{Child, Command, Stdio};
+use stores::Store;
+
+const DEFAULT_SEED: u64 = 1;
+
+/// Each round runs every step once, in a random order.
+const ROUNDS: usize = 6;
+
+/// The configs that all writers edit.
+const SHARED: [&str; 3] = ["a.txt", "b.txt", "c.txt"];
+
+/// Killed when dropped.
+struct Bridge(Child);
+
+impl Drop for Bridge {
+    fn drop(&mut self) {
+        self.0.kill().and_then(|()| self.0.wait()).expect("kill the bridge");
+    }
+}
+
+struct Run {
+    node: Server,
+    /// The other side of the bridge.
+    old: Server,
+    kube: Namespace,
+    random: Random,
+    lines: u32,
+    /// The acknowledged edits of shared configs: where, the data ID and the line.
+    edits: Vec<(Store, &'static str, String)>,
+    /// The contents that were published with an explicit overwrite.
+    overwrites: BTreeSet<String>,
+    /// Configs that only their creator writes: the writer, where, and whether it still wants them.
+    private: BTreeMap<String, (&'static str, Store, bool)>,
+    /// The shared config that a writer has read for its next step, and the content at that time.
+    opened: BTreeMap<&'static str, (&'static str, String)>,
+    /// The files in Git.
+    repository: BTreeMap<String, String>,
+    prompt_versions: Vec<String>,
+}
+
+#[test]
+fn no_writer_undoes_the_change_of_another() {
+    let Some(kube) = Namespace::create() else { return };
+    let seed = std::env::var("NACRE_WRITERS_SEED")
+        .map_or(DEFAULT_SEED, |it| it.parse().expect("a number"));
+    println!("NACRE_WRITERS_SEED={seed}");
+    let mut run = Run::new(kube, seed);
+    let _bridge = run.connect();
+    for _ in 0..ROUNDS {
+        let mut steps = steps::ALL.to_vec();
+        while !steps.is_empty() {
+            let (name, step) = steps.swap_remove(run.random.below(steps.len() as u64) as usize);
+            println!("{name}");
+            step(&mut run);
+        }
+    }
+    // The check precedes the resolution of conflicts too, which would restore a lost line.
+    run.check();
+    until("all stores have the same contents", || SHARED.map(|id| run.resolve(id)) == [true; 3]);
+    run.check();
+}
+
+impl Run {
+    fn new(kube: Namespace, seed: u64) -> Self {
+        let (node, old) = (kube.start(&["resources=NS=prod"]), Server::start());
+        for (server, id) in [(&node, "prod"), (&node, "staging"), (&old, "prod")] {
+            let namespace = format!("console/namespaces?customNamespaceId={id}&namespaceName={id}");
+            must(server, "POST", &namespace);
+        }
+        Self {
+            node,
+            old,
+            kube,
+            random: Random::new(seed),
+            lines: 0,
+            edits: Vec::new(),
+            overwrites: BTreeSet::new(),
+            private: BTreeMap::new(),
+            opened: BTreeMap::new(),
+            repository: SHARED.map(|id| (id.to_owned(), "start\n".to_owned())).into(),
+            prompt_versions: Vec::new(),
+        }
+    }
+
+    /// Creates the shared configs in all stores, and checks that changes flow between them.
+    fn connect(&mut self) -> Bridge {
+        assert!(self.apply(&self.repository), "the first apply");
+        for id in SHARED {
+            assert!(self.replace(Store::Old, id, None, "start\n"));
+        }
+        let strategy = json!({"scope": "full", "syncDeletion": true});
+        let spec = json!({"spec": {"nacosServer": {"namespace": "prod"}, "strategy": strategy}});
+        self.kube.add(MAPS, "app", json!({ "data": self.repository }));
+        self.kube.add(CONFIGURATIONS, "all", spec);
+        let status = self.node.home().join("bridge.json");
+        let mut command = Command::new(binary());
+        command.args(["bridge", &self.old.address(), "--to", &self.node.address(), "--status"]);
+        command.arg(&status).arg("--state").arg(self.node.home().join("bridge"));
+        let bridge =
+            command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+        let bridge = Bridge(bridge.expect("start the bridge"));
+        until("the bridge has its baselines", || {
+            let status = std::fs::read(&status).unwrap_or_default();
+            serde_json::from_slice::<Value>(&status).is_ok_and(|it| it["without_baseline"] == 0)
+        });
+        until("the first sync", || {
+            self.kube.get(CONFIGURATIONS, "all")["status"]["phase"] == "succeed"
+        });
+        for (store, id) in [(Store::Old, SHARED[0]), (Store::ConfigMap, SHARED[1])] {
+            self.edit(store, id);
+        }
+        until("both edits are in all stores", || {
+            let has = |store, id| self.read(store, id).is_some_and(|it| it != "start\n");
+            Store::ALL.into_iter().all(|store| has(store, SHARED[0]) && has(store, SHARED[1]))
+        });
+        bridge
+    }
+
+    /// Merges the stores' versions by hand, as an operator resolves a conflict. Returns whether
+    /// they were equal.
+    fn resolve(&self, id: &str) -> bool {
+        let contents = Store::ALL.map(|store| self.read(store, id).expect("a shared config"));
+        let mut seen = BTreeSet::new();
+        let lines = contents.iter().flat_map(|content| content.split_inclusive('\n'));
+        let merged: String = lines.filter(|line| seen.insert(*line)).collect();
+        let is_equal = contents.iter().all(|content| *content == contents[0]);
+        for (store, content) in Store::ALL.into_iter().zip(&contents).filter(|_| !is_equal) {
+            self.replace(store, id, Some(content), &merged);
+        }
+        is_equal
+    }
+
+    fn check(&self) {
+        for id in SHARED {
+            // Read first: a line leaves another store only after it has reached the node.
+            let current = Store::ALL.map(|store| self.read(store, id).expect("a shared config"));
+            let versions = self.versions(id);
+            for pair in versions.windows(2).filter(|pair| !self.overwrites.contains(&pair[1])) {
+                let lost: Vec<_> = pair[0].lines().filter(|line| !has(&pair[1], line)).collect();
+                assert!(lost.is_empty(), "{id} lost {lost:?} to:\n{}", pair[1]);
+            }
+            for (store, _, line) in self.edits.iter().filter(|edit| edit.1 == id) {
+                let mut contents = versions.iter().chain([&current[*store as usize]]);
+                assert!(contents.any(|content| has(content, line)), "{id} lost {line}");
+            }
+        }
+        for (id, (_, store, is_wanted)) in &self.private {
+            assert_eq!(self.read(*store, id).as_ref(), is_wanted.then_some(id), "{id}");
+        }
+        for version in &self.prompt_versions {
+            let prompt = self.ai("GET", "version", &[("version", version)]);
+            assert_eq!(prompt["template"], **version, "{prompt}");
+        }
+    }
+}
+
+fn has(content: &str, line: &str) -> bool {
+    content.lines().any(|other| other == line)
+}

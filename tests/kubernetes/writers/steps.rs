@@ -1,0 +1,235 @@
+//! What each writer does in one step.
+
+use super::stores::{GROUP, Store, console, md5};
+use super::{Run, SHARED};
+use nacre_testkit::http;
+use nacre_testkit::server::{Directory, binary};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::io::Write;
+use std::process::{Command, Stdio};
+use zip::ZipWriter;
+use zip::write::SimpleFileOptions;
+
+/// More would pause the bridge and the ConfigMap sync.
+const DELETIONS_MAX: usize = 8;
+
+/// The exit code of `nacre config` for a conflict.
+const CONFLICT: i32 = 5;
+
+type Step = (&'static str, fn(&mut Run));
+
+pub const ALL: [Step; 11] = [
+    ("SDK", |run| run.use_store("sdk", Store::Node)),
+    ("SDK behind the bridge", |run| run.use_store("old", Store::Old)),
+    ("kubectl", |run| run.use_store("kubectl", Store::ConfigMap)),
+    ("console", Run::edit_in_console),
+    ("gray release", Run::release),
+    ("clone", Run::clone_from_staging),
+    ("apply", Run::commit),
+    ("import", Run::import),
+    ("AI registry", Run::publish_prompt),
+    ("explicit overwrite", Run::sometimes_overwrite),
+    ("resolve conflicts", |run| _ = SHARED.map(|id| run.resolve(id))),
+];
+
+impl Run {
+    /// A unique line, which is also a valid data ID.
+    fn line(&mut self, writer: &str) -> String {
+        self.lines += 1;
+        format!("{writer}-{}", self.lines)
+    }
+
+    fn pick(&mut self) -> &'static str {
+        SHARED[self.random.below(SHARED.len() as u64) as usize]
+    }
+
+    fn current(&self, id: &str) -> String {
+        self.read(Store::Node, id).expect("a shared config")
+    }
+
+    /// Reads a config for the writer's next step, and returns what it read in its previous one.
+    fn reopen(&mut self, writer: &'static str) -> Option<(&'static str, String)> {
+        let id = self.pick();
+        self.opened.insert(writer, (id, self.current(id)))
+    }
+
+    /// Sometimes, one of the writer's own configs.
+    fn pick_for_deletion(&mut self, writer: &str) -> Option<String> {
+        let deleted = self.private.values().filter(|(.., is_wanted)| !is_wanted).count();
+        let own = self.private.iter().find(|(_, it)| it.0 == writer && it.2);
+        let is_due = self.random.below(3) == 0 && deleted < DELETIONS_MAX;
+        own.filter(|_| is_due).map(|(id, _)| id.clone())
+    }
+
+    pub(super) fn edit(&mut self, store: Store, id: &'static str) {
+        let (base, line) = (self.read(store, id).expect("a shared config"), self.line("edit"));
+        if self.replace(store, id, Some(&base), &format!("{base}{line}\n")) {
+            self.edits.push((store, id, line));
+        }
+    }
+
+    fn use_store(&mut self, writer: &'static str, store: Store) {
+        let id = self.pick();
+        self.edit(store, id);
+        if let Some(id) = self.pick_for_deletion(writer) {
+            self.delete(store, &id);
+            self.private.insert(id, (writer, store, false));
+        } else {
+            let id = self.line(writer);
+            if self.replace(store, &id, None, &id) {
+                self.private.insert(id, (writer, store, true));
+            }
+        }
+    }
+
+    fn sometimes_overwrite(&mut self) {
+        if self.random.below(3) == 0 {
+            let (id, content) = (self.pick(), self.line("overwrite") + "\n");
+            self.overwrite(id, &content);
+            self.overwrites.insert(content);
+        }
+    }
+
+    /// Merges and publishes as the console does, keeping both sides of each conflict.
+    fn review_and_publish(&mut self, id: &'static str, content: &str, base: (&str, &str)) {
+        let review = console(&self.node, "POST", "nacre/review", ["prod", id]);
+        let review = review.form(&[("content", content), base]).send_ok().data();
+        let now = review["now"]["md5"].as_str().expect("an MD5");
+        let merged: String = match review["merge"].as_array() {
+            Some(pieces) => {
+                let sides = pieces.iter().flat_map(|it| [&it["text"], &it["mine"], &it["theirs"]]);
+                sides.filter_map(Value::as_str).collect()
+            }
+            None => {
+                assert_eq!(base.1, now, "an outdated content was not merged");
+                content.to_owned()
+            }
+        };
+        let publish = console(&self.node, "POST", "cs/config", ["prod", id]).header("casMd5", now);
+        match publish.form(&[("content", &merged)]).send().code() {
+            0 => self.edits.push((Store::Node, id, content.lines().last().expect("a line").into())),
+            code => assert_eq!(code, 20_005, "a conflict"),
+        }
+    }
+
+    fn edit_in_console(&mut self) {
+        let Some((id, base)) = self.reopen("console") else { return };
+        let content = format!("{base}{}\n", self.line("console"));
+        self.review_and_publish(id, &content, ("baseMd5", &md5(&base)));
+    }
+
+    /// Starts a gray release, or promotes the one that was started.
+    fn release(&mut self) {
+        let gray = |run: &Self, method, id| {
+            console(&run.node, method, "cs/config/gray", ["prod", id])
+                .query(&[("grayName", "next")])
+        };
+        if let Some((id, content)) = self.opened.remove("gray") {
+            self.review_and_publish(id, &content, ("grayName", "next"));
+            gray(self, "DELETE", id).send_ok();
+            return;
+        }
+        let (id, line) = (self.pick(), self.line("gray"));
+        let base = self.current(id);
+        let content = format!("{base}{line}\n");
+        let form = [("content", &*content), ("grayVersion", "1.1.0"), ("grayRuleExp", "zone=a")];
+        gray(self, "POST", id).form(&form).send_ok();
+        if self.current(id) == base {
+            self.opened.insert("gray", (id, content));
+        } else {
+            // The release itself lacks a change from before its start.
+            gray(self, "DELETE", id).send_ok();
+        }
+    }
+
+    /// Overwrites the version whose diff was shown in the previous step, or just now.
+    fn clone_from_staging(&mut self) {
+        if self.random.below(2) == 0 {
+            self.reopen("clone");
+        }
+        let Some((id, shown)) = self.reopen("clone") else { return };
+        let line = self.line("clone");
+        let source = |method| console(&self.node, method, "cs/config", ["staging", id]);
+        source("POST").form(&[("content", &format!("{shown}{line}\n"))]).send_ok();
+        let source = source("GET").send_ok().data();
+        let item =
+            json!({"cfgId": source["id"], "sourceMd5": source["md5"], "casMd5": md5(&shown)});
+        let path = "/nacos/v3/console/cs/config/clone?targetNamespaceId=prod&policy=OVERWRITE";
+        let clone =
+            http::request(&self.node, "POST", path).header("content-type", "application/json");
+        if clone.body(json!([item]).to_string()).send_ok().data()["succCount"] == 1 {
+            self.edits.push((Store::Node, id, line));
+        }
+    }
+
+    /// Runs a command in a directory, and returns one of the expected exit codes.
+    fn nacre(&self, directory: &Directory, line: &str, expected: &[i32]) -> i32 {
+        let mut command = Command::new(binary());
+        command.args(line.split(' ')).current_dir(directory.path()).stdin(Stdio::null());
+        command.env("NACRE_SERVER", self.node.address()).env("XDG_STATE_HOME", directory.path());
+        let output = command.output().expect("run nacre");
+        let code = output.status.code().filter(|code| expected.contains(code));
+        code.unwrap_or_else(|| panic!("{line}: {output:?}"))
+    }
+
+    /// The documented pipeline, in a fresh checkout. Returns false for a conflict.
+    pub(super) fn apply(&self, files: &BTreeMap<String, String>) -> bool {
+        let checkout = Directory::new("checkout");
+        let group = checkout.path().join("configs").join(GROUP);
+        std::fs::create_dir_all(&group).expect("create the directory");
+        for (id, content) in files {
+            std::fs::write(group.join(id), content).expect("write a file");
+        }
+        let arguments = "configs -n prod --source pipeline --prune";
+        self.nacre(&checkout, &format!("config diff {arguments}"), &[0, 1, CONFLICT]);
+        self.nacre(&checkout, &format!("config apply {arguments}"), &[0, CONFLICT]) == 0
+    }
+
+    /// Applies a commit. After a conflict, adopts the server's versions and tries once more.
+    fn commit(&mut self) {
+        let (id, line, deleted) = (self.pick(), self.line("git"), self.pick_for_deletion("git"));
+        for is_retry in [false, true] {
+            if is_retry {
+                self.repository.extend(SHARED.map(|id| (id.to_owned(), self.current(id))));
+                self.apply(&self.repository);
+            }
+            let mut files = self.repository.clone();
+            files.get_mut(id).expect("a shared config").push_str(&format!("{line}\n"));
+            files.insert(line.clone(), line.clone());
+            files.retain(|name, _| Some(name) != deleted.as_ref());
+            if self.apply(&files) {
+                self.repository = files;
+                self.edits.push((Store::Node, id, line.clone()));
+                self.private.insert(line, ("git", Store::Node, true));
+                self.private.extend(deleted.map(|id| (id, ("git", Store::Node, false))));
+                return;
+            }
+        }
+    }
+
+    /// Imports an outdated export that also has a new config.
+    fn import(&mut self) {
+        let Some((id, outdated)) = self.reopen("import") else { return };
+        let (directory, new) = (Directory::new("import"), self.line("import"));
+        let file = std::fs::File::create(directory.path().join("export.zip"));
+        let mut zip = ZipWriter::new(file.expect("create the archive"));
+        for (id, content) in [(id, &outdated), (&*new, &new)] {
+            zip.start_file(format!("{GROUP}/{id}"), SimpleFileOptions::default())
+                .expect("an entry");
+            zip.write_all(content.as_bytes()).expect("write an entry");
+        }
+        zip.finish().expect("finish the archive");
+        let to = self.node.address();
+        let line = format!("import export.zip --namespace prod --conflict skip --to {to}");
+        self.nacre(&directory, &line, &[0, 1]);
+        self.private.insert(new, ("import", Store::Node, true));
+    }
+
+    fn publish_prompt(&mut self) {
+        let version = format!("1.0.{}", self.prompt_versions.len());
+        self.ai("POST", "draft", &[("targetVersion", &version), ("template", &version)]);
+        self.ai("POST", "submit", &[("version", &version)]);
+        self.prompt_versions.push(version);
+    }
+}

@@ -1,0 +1,123 @@
+//! Reads and conditional writes in the three places that hold the configs.
+
+use super::Run;
+use crate::kubernetes::support::MAPS;
+use nacre_client::{Client, Profile};
+use nacre_shards::config::md5::Md5;
+use nacre_testkit::http::{self, Request};
+use nacre_testkit::server::Server;
+use nacre_testkit::wait::WAIT;
+use serde_json::{Value, json};
+
+/// The group that is synced with the ConfigMap `app`.
+pub const GROUP: &str = "configmap.app";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Store {
+    Node,
+    Old,
+    ConfigMap,
+}
+
+impl Store {
+    pub const ALL: [Self; 3] = [Self::Node, Self::Old, Self::ConfigMap];
+}
+
+pub fn md5(content: &str) -> String {
+    String::from_utf8_lossy(&Md5::of(content).hex()).into_owned()
+}
+
+/// A request of the console about a config.
+pub fn console(server: &Server, method: &str, path: &str, [namespace, id]: [&str; 2]) -> Request {
+    let name = [("namespaceId", namespace), ("groupName", GROUP), ("dataId", id)];
+    http::request(server, method, &format!("/nacos/v3/console/{path}")).query(&name)
+}
+
+/// Sends a request as an SDK does. Returns false for a failed compare-and-swap.
+fn sdk(server: &Server, kind: &str, id: &str, mut request: Value) -> bool {
+    let mut client =
+        Client::connect(server.grpc_address(), Profile::module("config")).expect("connect");
+    client.set_call_timeout(WAIT);
+    (request["tenant"], request["group"]) = (json!("prod"), json!(GROUP));
+    request["dataId"] = json!(id);
+    let response = client
+        .call_raw(kind, request.to_string().as_bytes(), &[])
+        .expect("a response")
+        .json()
+        .expect("JSON");
+    let is_conflict = response["message"].as_str().is_some_and(|text| text.contains("Cas publish"));
+    assert!(response["resultCode"] == 200 || is_conflict, "{response}");
+    !is_conflict
+}
+
+impl Run {
+    fn server(&self, store: Store) -> &Server {
+        if store == Store::Old { &self.old } else { &self.node }
+    }
+
+    pub(super) fn read(&self, store: Store, id: &str) -> Option<String> {
+        if store == Store::ConfigMap {
+            return self.kube.get(MAPS, "app")["data"][id].as_str().map(str::to_owned);
+        }
+        let response = console(self.server(store), "GET", "cs/config", ["prod", id]).send();
+        assert!(matches!(response.status, 200 | 404), "{}", response.text());
+        response.json()["data"]["content"].as_str().map(str::to_owned)
+    }
+
+    /// Writes a config if it still has the content `base`. Returns false for a conflict.
+    pub(super) fn replace(
+        &self,
+        store: Store,
+        id: &str,
+        base: Option<&str>,
+        content: &str,
+    ) -> bool {
+        if store != Store::ConfigMap {
+            let request = json!({"content": content, "casMd5": md5(base.unwrap_or_default())});
+            return sdk(self.server(store), "ConfigPublishRequest", id, request);
+        }
+        let map = self.kube.get(MAPS, "app");
+        if map["data"][id].as_str() != base {
+            return false;
+        }
+        let metadata = json!({"resourceVersion": map["metadata"]["resourceVersion"]});
+        let patch = json!({"metadata": metadata, "data": {id: content}});
+        let path = format!("/api/v1/namespaces/{}/configmaps/app", self.kube.name);
+        let (status, body) = self.kube.api.request("PATCH", &path, Some(&patch));
+        assert!(matches!(status, 200 | 409), "{body}");
+        status == 200
+    }
+
+    pub(super) fn overwrite(&self, id: &str, content: &str) {
+        assert!(sdk(&self.node, "ConfigPublishRequest", id, json!({ "content": content })));
+    }
+
+    pub(super) fn delete(&self, store: Store, id: &str) {
+        match store {
+            Store::ConfigMap => self.kube.patch(MAPS, "app", &json!({"data": {id: null}})),
+            _ => assert!(sdk(self.server(store), "ConfigRemoveRequest", id, json!({}))),
+        }
+    }
+
+    /// Every content that a config has had on the node, oldest first.
+    pub(super) fn versions(&self, id: &str) -> Vec<String> {
+        let get = |path, query: &[(&str, &str)]| {
+            console(&self.node, "GET", path, ["prod", id]).query(query).send_ok().data()
+        };
+        let page = get("cs/history/list", &[("pageNo", "1"), ("pageSize", "500")]);
+        let rows = page["pageItems"].as_array().expect("a list").iter().rev();
+        let after = |row: &Value| {
+            let change = get("cs/history/detail", &[("nid", row["id"].as_str().expect("an id"))]);
+            change["updatedContent"].as_str().unwrap_or_default().to_owned()
+        };
+        rows.filter(|row| row["publishType"] == "formal").map(after).collect()
+    }
+
+    /// A request about the AI registry's prompt.
+    pub(super) fn ai(&self, method: &str, path: &str, query: &[(&str, &str)]) -> Value {
+        let request =
+            http::request(&self.node, method, &format!("/nacos/v3/admin/ai/prompt/{path}"));
+        let name = [("namespaceId", "prod"), ("promptKey", "greeting")];
+        request.query(&name).query(query).send_ok().data()
+    }
+}
