@@ -14,7 +14,9 @@
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
+pub mod diff;
 pub mod instance;
+pub mod merge;
 
 use serde::{Deserialize, Serialize};
 use std::fmt;

@@ -23,16 +23,11 @@ use nacre_runtime::escape;
 use plan::{Action, Owner, Versions};
 use report::Report;
 use serde_json::json;
-use similar::TextDiff;
 use std::path::Path;
-use std::time::Duration;
 use workspace::{Item, Workspace};
 
 /// Contents that are downloaded before they are processed.
 const DOWNLOADS_MAX: usize = 32;
-
-/// After this time, the diff of one config is correct but no longer minimal.
-const DIFF_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub fn pull(session: &Session, pull: &Pull) -> Result<(), Error> {
     let path = &pull.scope.directory;
@@ -103,12 +98,12 @@ pub fn diff(session: &Session, diff: &Diff, check_format: FormatCheck) -> Result
             Some(_) => format!("{side}/{}", names::path(&item.key)),
             None => "/dev/null".to_owned(),
         };
-        let unified = TextDiff::configure()
-            .timeout(DIFF_TIMEOUT)
-            .diff_lines(old.unwrap_or_default(), new.unwrap_or_default())
-            .unified_diff()
-            .header(&label("server", old), &label("local", new))
-            .to_string();
+        let mut unified =
+            nacre_reconcile::diff::unified(old.unwrap_or_default(), new.unwrap_or_default());
+        if !unified.is_empty() {
+            unified =
+                format!("--- {}\n+++ {}\n{unified}", label("server", old), label("local", new));
+        }
         text += &unified;
         let mut change = report::entry(item);
         (change["diff"], change["changedOnServer"]) = (unified.into(), has_changed.into());

@@ -4,8 +4,6 @@
 //! Runs on the core's helper thread, like searches, and counts as one of them.
 
 mod changes;
-mod edits;
-mod merged;
 
 use super::history::ask;
 use super::{Answered, Parts, required};
@@ -13,6 +11,7 @@ use crate::http_api::input::Input;
 use crate::http_api::{Api, Refused, response};
 use nacre_node::hooks::{encryption, format};
 use nacre_node::jobs::{self, Deadline};
+use nacre_reconcile::merge;
 use nacre_shards::config::entry::Entry;
 use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::history::Operation;
@@ -100,7 +99,7 @@ fn compared(texts: &Texts, deadline: Deadline) -> Option<Value> {
     let problems: Vec<Value> = problems.into_iter().map(problem).collect();
     let fits = before.len() <= TEXT_BYTES_MAX;
     let base = base.as_ref().filter(|base| fits && base.len() <= TEXT_BYTES_MAX);
-    let merge = base.and_then(|base| merged::pieces(base, mine, before));
+    let merge = base.and_then(|base| merge::pieces(base, mine, before));
     Some(json!({
         "problems": problems,
         "changes": fits.then(|| changes::between(before, mine)),

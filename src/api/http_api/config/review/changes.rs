@@ -1,11 +1,8 @@
 //! The difference of two texts, as hunks of lines in which the changed words are marked.
 
-use super::edits::{self, Edit};
+use nacre_reconcile::diff;
 use serde_json::{Value, json};
 use similar::{ChangeTag, DiffOp, InlineChange, InlineChangeOptions, TextDiff};
-
-/// Equal lines shown around a change.
-const AROUND: usize = 3;
 
 /// Lines shown of one difference.
 const LINES_MAX: usize = 5_000;
@@ -18,14 +15,14 @@ const WORDS_WORK_MAX: usize = (16 * 1024) * (16 * 1024);
 ///
 /// A line has `parts`: unchanged and changed text in turns, beginning with an unchanged one.
 pub fn between(before: &str, after: &str) -> Value {
-    let (old, new) = (edits::lines(before), edits::lines(after));
-    let edits = edits::diff(&old, &new).edits;
+    let (old, new) = (diff::lines(before), diff::lines(after));
+    let edits = diff::diff(&old, &new).edits;
     let added: usize = edits.iter().map(|edit| edit.new.len()).sum();
     let cut: usize = edits.iter().map(|edit| edit.old.len()).sum();
     let (mut hunks, mut lines, mut work_left) = (Vec::new(), 0, WORDS_WORK_MAX);
     let mut words = InlineChangeOptions::new();
     words.semantic_cleanup(true);
-    for ops in similar::group_diff_ops(operations(&edits, old.len()), AROUND) {
+    for ops in diff::hunks(&edits, old.len()) {
         let mut hunk = Vec::new();
         for op in &ops {
             let (removed, inserted) = (&old[op.old_range()], &new[op.new_range()]);
@@ -55,26 +52,6 @@ pub fn between(before: &str, after: &str) -> Value {
         }
     }
     json!({ "added": added, "cut": cut, "isWhole": lines < LINES_MAX, "hunks": hunks })
-}
-
-/// The edits with the unchanged lines around them.
-fn operations(edits: &[Edit], old_lines: usize) -> Vec<DiffOp> {
-    let (mut ops, mut at) = (Vec::new(), (0, 0));
-    let equal = |(old_index, new_index): (usize, usize), end: usize| {
-        (end > old_index).then(|| DiffOp::Equal { old_index, new_index, len: end - old_index })
-    };
-    for Edit { old, new } in edits {
-        ops.extend(equal(at, old.start));
-        let (old_index, old_len, new_index, new_len) = (old.start, old.len(), new.start, new.len());
-        ops.push(match (old_len, new_len) {
-            (0, _) => DiffOp::Insert { old_index, new_index, new_len },
-            (_, 0) => DiffOp::Delete { old_index, old_len, new_index },
-            _ => DiffOp::Replace { old_index, old_len, new_index, new_len },
-        });
-        at = (old.end, new.end);
-    }
-    ops.extend(equal(at, old_lines));
-    ops
 }
 
 /// `start` is added to the line's positions in the two texts.

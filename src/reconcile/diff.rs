@@ -4,7 +4,8 @@
 //! It is Myers' greedy search over the lines that occur in both texts.
 
 use ahash::AHashMap;
-use similar::DiffableStr;
+use similar::udiff::UnifiedHunkHeader;
+use similar::{DiffOp, DiffableStr};
 use std::ops::Range;
 
 /// Lines that one round of the search may add or remove. The next round continues from the
@@ -13,6 +14,9 @@ const ROUND_EDITS_MAX: usize = 1_024;
 
 /// Line comparisons of one diff. Beyond it, the remaining lines are one edit.
 const STEPS_MAX: usize = 8_000_000;
+
+/// Unchanged lines around an edit in a hunk.
+const CONTEXT_LINES: usize = 3;
 
 /// The lines `old` are replaced by the lines `new`. At most one of the ranges is empty.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,6 +65,41 @@ pub fn diff(old: &[&str], new: &[&str]) -> LineDiff {
     let shifted = |range: Range<usize>| range.start + prefix..range.end + prefix;
     let edits = edits.into_iter().map(|it| Edit { old: shifted(it.old), new: shifted(it.new) });
     LineDiff { edits: edits.collect(), is_coarse }
+}
+
+/// The edits with the unchanged lines around them, for display.
+pub fn hunks(edits: &[Edit], old_lines: usize) -> Vec<Vec<DiffOp>> {
+    let (mut ops, mut at) = (Vec::new(), (0, 0));
+    let equal = |(old_index, new_index): (usize, usize), end: usize| {
+        (end > old_index).then(|| DiffOp::Equal { old_index, new_index, len: end - old_index })
+    };
+    for Edit { old, new } in edits {
+        ops.extend(equal(at, old.start));
+        let (old_index, old_len, new_index, new_len) = (old.start, old.len(), new.start, new.len());
+        ops.push(match (old_len, new_len) {
+            (0, _) => DiffOp::Insert { old_index, new_index, new_len },
+            (_, 0) => DiffOp::Delete { old_index, old_len, new_index },
+            _ => DiffOp::Replace { old_index, old_len, new_index, new_len },
+        });
+        at = (old.end, new.end);
+    }
+    ops.extend(equal(at, old_lines));
+    similar::group_diff_ops(ops, CONTEXT_LINES)
+}
+
+/// The hunks in the unified format, without a file header.
+pub fn unified(old: &str, new: &str) -> String {
+    let (old, new, mut text) = (lines(old), lines(new), String::new());
+    for hunk in hunks(&diff(&old, &new).edits, old.len()) {
+        text += &format!("{}\n", UnifiedHunkHeader::new(&hunk));
+        for change in hunk.iter().flat_map(|op| op.iter_changes(&old, &new)) {
+            text += &format!("{}{}", change.tag(), change.value());
+            if change.missing_newline() {
+                text += "\n\\ No newline at end of file\n";
+            }
+        }
+    }
+    text
 }
 
 /// For each text, the lines that the other also has: a number for each content, and the positions.
@@ -200,6 +239,15 @@ mod tests {
             let changed = shortest.iter().filter(|op| op.tag() != similar::DiffTag::Equal);
             let removed: usize = changed.map(|op| op.old_range().len()).sum();
             prop_assert_eq!(edits.iter().map(|edit| edit.old.len()).sum::<usize>(), removed);
+        }
+    }
+
+    #[test]
+    fn the_unified_format_is_that_of_the_library() {
+        let long = "1\n2\n3\n4\n5\n6\n7\n8\n9\n10";
+        for (old, new) in [("", "a"), ("a\n", ""), ("a", "a"), (long, &long.replace('1', "x"))] {
+            let expected = similar::TextDiff::from_lines(old, new).unified_diff().to_string();
+            assert_eq!(unified(old, new), expected);
         }
     }
 

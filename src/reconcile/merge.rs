@@ -1,8 +1,22 @@
 //! The three-way merge of two changes to one text.
 
-use super::edits::{self, Edit};
-use serde_json::{Value, json};
+use crate::diff::{self, Edit};
+use serde::Serialize;
 use std::ops::Range;
+
+/// A part of a merged text.
+#[derive(Debug, PartialEq, Eq, Serialize)]
+#[serde(untagged)]
+pub enum Piece {
+    /// At most one side has changed these lines, or both in the same way.
+    Merged {
+        text: String,
+    },
+    Conflict {
+        mine: String,
+        theirs: String,
+    },
+}
 
 /// One side of a merge.
 struct Side<'a> {
@@ -15,8 +29,8 @@ struct Side<'a> {
 
 impl<'a> Side<'a> {
     fn new(base: &[&str], text: &'a str) -> Option<Self> {
-        let lines = edits::lines(text);
-        let diff = Some(edits::diff(base, &lines)).filter(|diff| !diff.is_coarse)?;
+        let lines = diff::lines(text);
+        let diff = Some(diff::diff(base, &lines)).filter(|it| !it.is_coarse)?;
         let mut edits = Vec::new();
         for Edit { old, new } in diff.edits.into_iter().rev() {
             if old.len() == new.len() {
@@ -56,15 +70,14 @@ struct Region {
     is_in_place: bool,
 }
 
-/// The pieces of the merged text, in order: `text` where only one side has changed something, or
-/// both the same; `mine` and `theirs` for a conflict. `None` if a diff reaches its work limit,
+/// The pieces of the merged text, in order. `None` if a diff reaches its work limit,
 /// because a conflict would then hide unrelated edits.
-pub fn pieces(base: &str, mine: &str, theirs: &str) -> Option<Vec<Value>> {
-    let base = edits::lines(base);
+pub fn pieces(base: &str, mine: &str, theirs: &str) -> Option<Vec<Piece>> {
+    let base = diff::lines(base);
     let mut sides = [Side::new(&base, mine)?, Side::new(&base, theirs)?];
     let (mut pieces, mut at) = (Vec::new(), 0);
     while let Some(start) = sides.iter().filter_map(|it| Some(it.edits.last()?.old.start)).min() {
-        append(&mut pieces, &[("text", base[at..start].concat())]);
+        append(&mut pieces, Piece::Merged { text: base[at..start].concat() });
         let starts = sides.each_ref().map(|side| side.position(start));
         let mut region = Region { base: start..start, is_in_place: true };
         while sides.iter_mut().any(|side| side.extend(&mut region)) {}
@@ -73,25 +86,27 @@ pub fn pieces(base: &str, mine: &str, theirs: &str) -> Option<Vec<Value>> {
         let [mine, theirs] =
             [0, 1].map(|it| sides[it].lines[starts[it]..sides[it].position(at)].concat());
         if mine == original {
-            append(&mut pieces, &[("text", theirs)]);
+            append(&mut pieces, Piece::Merged { text: theirs });
         } else if theirs == original || theirs == mine {
-            append(&mut pieces, &[("text", mine)]);
+            append(&mut pieces, Piece::Merged { text: mine });
         } else {
-            append(&mut pieces, &[("mine", mine), ("theirs", theirs)]);
+            append(&mut pieces, Piece::Conflict { mine, theirs });
         }
     }
-    append(&mut pieces, &[("text", base[at..].concat())]);
+    append(&mut pieces, Piece::Merged { text: base[at..].concat() });
     Some(pieces)
 }
 
 /// Adds a piece, or extends the last one if it is of the same kind.
-fn append(pieces: &mut Vec<Value>, fields: &[(&str, String)]) {
-    for (name, text) in fields.iter().filter(|_| fields.iter().any(|(_, it)| !it.is_empty())) {
-        match pieces.last_mut().and_then(|last| last.get_mut(name)) {
-            Some(Value::String(last)) => last.push_str(text),
-            _ if *name == "text" => pieces.push(json!({ "text": text })),
-            _ => pieces.push(json!({ "mine": text, "theirs": "" })),
+fn append(pieces: &mut Vec<Piece>, piece: Piece) {
+    match (pieces.last_mut(), piece) {
+        (_, Piece::Merged { text }) if text.is_empty() => {}
+        (Some(Piece::Merged { text }), Piece::Merged { text: more }) => *text += &more,
+        (Some(Piece::Conflict { mine, theirs }), Piece::Conflict { mine: a, theirs: b }) => {
+            *mine += &a;
+            *theirs += &b;
         }
+        (_, piece) => pieces.push(piece),
     }
 }
 
@@ -99,9 +114,11 @@ fn append(pieces: &mut Vec<Value>, fields: &[(&str, String)]) {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+    use serde_json::{Value, json};
 
     fn pieces(base: &str, mine: &str, theirs: &str) -> Vec<Value> {
-        super::pieces(base, mine, theirs).expect("within the work limit")
+        let pieces = super::pieces(base, mine, theirs).expect("within the work limit");
+        pieces.iter().map(|piece| json!(piece)).collect()
     }
 
     proptest! {
@@ -137,7 +154,7 @@ mod tests {
     #[test]
     fn a_text_beyond_the_work_limit_is_not_merged() {
         let base: String = (0..20_000).map(|at| format!("{at}\n")).collect();
-        let reversed: String = edits::lines(&base).into_iter().rev().collect();
+        let reversed: String = diff::lines(&base).into_iter().rev().collect();
         assert_eq!(super::pieces(&base, &reversed, &format!("{base}new\n")), None);
     }
 
