@@ -86,11 +86,8 @@ impl HomeState {
             }
             Call::QueryClients { core, query } => {
                 let waiter = Waiter::of_ticket(self.table.home(), ticket);
-                self.ask_core(
-                    core,
-                    CoreRequest::QueryClients { waiter, query: Box::new(query) },
-                    turn,
-                )
+                let request = CoreRequest::QueryClients { waiter, query: Box::new(query) };
+                self.ask_core(core, request, turn)
             }
         }
     }
