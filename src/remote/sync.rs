@@ -56,20 +56,21 @@ pub fn pull(session: &Session, pull: &Pull) -> Result<(), Error> {
         }
     };
     workspace.items.iter_mut().for_each(|item| item.versions.record.diffed = None);
-    let is_first =
-        workspace.items.iter().all(|item| !item.versions.is_managed() && item.content.is_none());
+    // Later pulls record nothing on the server: until their files are committed, a baseline would
+    // let another checkout revert or prune what they fetched. Groups outside `--group` count too.
+    let is_first = !workspace.sources.contains(&workspace.source)
+        && directory.scan(None).is_ok_and(|files| files.is_empty());
     let mut items: Vec<_> = workspace.items.iter_mut().filter(|it| it.action.is_write()).collect();
     let result = download(session, &mut items, |item, config| {
         let content = config.map(|config| &*config.content);
         directory.replace(&item.key, item.content.as_deref(), content)?;
         item.set_synchronized(item.versions.server.clone());
+        item.versions.record.pulled = !is_first && item.versions.is_tracked;
         report.add(item);
         Ok(())
     });
     workspace.directory = Some(directory);
     let result = result.and(workspace.save());
-    // Later pulls record nothing on the server: until their files are committed, a baseline would
-    // let another checkout revert or prune what they fetched.
     if is_first && result.is_ok() {
         let unowned = workspace.items.iter().filter(|item| item.versions.owner == Owner::None);
         upload::record(session, &workspace, &unowned.map(|it| (it, false)).collect::<Vec<_>>());
@@ -193,16 +194,24 @@ fn remedy(session: &Session, options: &Diff, items: &[Item]) -> String {
         arguments.extend(value.map(|value| format!(" {flag} {}", quote(value))));
     }
     let mut conflicts = items.iter().filter(|item| item.action.is_conflict());
+    let other_source = conflicts.clone().find_map(|item| match &item.versions.owner {
+        Owner::Other(source) if item.versions.baseline.is_none() => Some(format!(
+            "\nIf the directory is a copy of another source, name that source:\n  --source {}",
+            quote(source)
+        )),
+        _ => None,
+    });
     let flag = |is_set, text| if is_set { text } else { "" };
     let deletes = flag(conflicts.clone().any(|item| item.versions.server.is_none()), " --prune");
     let needs_force = conflicts.any(|item| !plan::pull(&item.versions, true, false).is_write());
     format!(
         "To adopt the server's versions{}, run this and commit the files:\n  \
          nacre config pull {arguments}{deletes}{}\nTo overwrite them:\n  \
-         nacre config apply {arguments}{} --force",
+         nacre config apply {arguments}{} --force{}",
         flag(needs_force, " in place of all unapplied edits"),
         flag(needs_force, " --force"),
         flag(options.prune, " --prune"),
+        other_source.unwrap_or_default(),
     )
 }
 
@@ -240,6 +249,9 @@ fn prepare(
     let workspace = Workspace::load(session, &options.scope, Some(existing(path)?), decide)?;
     if workspace.items.iter().all(|item| item.content.is_none()) {
         return Err(Error::file(path, "no config files found; the layout is GROUP/DATA_ID"));
+    }
+    if workspace.items.iter().any(|item| item.action == Action::Delete) {
+        source::check_complete(path, options.scope.group.as_deref())?;
     }
     let remaining = workspace.items.iter().filter(|item| item.content.is_some() || !options.prune);
     names::check(remaining.map(|item| &item.key))?;

@@ -166,7 +166,7 @@ fn wait_expects_long_polling_clients_to_return() {
     let watch = cli.start("config watch p", "");
     until("the watch polls", is_polling);
     let output = cli.start("config put p - --wait", "second").exits(0);
-    assert_contains(&output.stderr, "listeners that are up to date: 1;");
+    assert_contains(&output.stderr, "listeners that are up to date: 1\n");
     assert_contains(&watch.output().stdout, "second");
     drop(watch);
     until("the poll has ended", || !is_polling());

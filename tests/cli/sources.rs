@@ -83,6 +83,60 @@ fn only_the_first_pull_records_baselines_on_the_server() {
     cli.fails(5, "config apply d --prune", "G/a: changed on the server");
     cli.ok("config apply d --prune --force");
     assert_eq!(names(&cli), json!(["a", "foreign"]));
+
+    // Nor does a pull of another group, or one into a directory that does not exist.
+    cli.put("x -g H", "1");
+    cli.ok("config pull d -g H");
+    checkout(&cli, "d", &[]);
+    cli.ok("config pull d");
+    checkout(&cli, "d", &[("a", "2")]);
+    cli.fails(0, "config apply d --prune", "keeping 2 configs not applied or pulled");
+}
+
+#[test]
+fn pulled_changes_are_protected_until_another_checkout_has_them() {
+    let (_server, cli) = start();
+    let pipeline = |code, files: &[(&str, &str)]| {
+        checkout(&cli, "ci", files);
+        cli.start("config diff ci --source s", "").code();
+        cli.exits(code, "config apply ci --source s --prune").stderr
+    };
+    let old = [("a", "1"), ("b", "1")];
+    pipeline(0, &old);
+    cli.put("a -g G", "hot fix");
+    cli.ok("config delete b -g G");
+    cli.put("c -g G", "1");
+    checkout(&cli, "d", &old);
+    cli.ok("config pull d --source s --prune");
+    for _ in 0..2 {
+        cli.fails(0, "config apply d --source s", "no baseline is recorded for 3 pulled configs");
+    }
+    let message = pipeline(5, &old);
+    assert_contains(&message, "G/a: changed on the server");
+    assert_contains(&message, "G/b: deleted on the server");
+    pipeline(0, &[("a", "hot fix"), ("c", "1")]);
+    assert_eq!(cli.exits(0, "config apply d --source s").stderr, "");
+    pipeline(0, &[("a", "2"), ("b", "2"), ("c", "2")]);
+}
+
+#[test]
+fn prune_rejects_a_sparse_checkout_that_may_omit_files() {
+    let (_server, cli) = start();
+    ["G/a", "G/b", "H/c"].iter().for_each(|name| cli.write(&format!("r/top/d/{name}"), "1"));
+    cli.write("r/.git/config.worktree", "[core]\n\tsparseCheckout = true\n");
+    cli.ok("config apply r/top/d --prune");
+    fs::remove_file(cli.path("r/top/d/G/b")).unwrap();
+    let cone = "/*\n!/*/\n/top/\n!/top/*/\n/top/d/\n";
+    let one_group = format!("{cone}!/top/d/*/\n/top/d/G/\n");
+    for (patterns, flags, code) in
+        [(cone, "", 0), (&one_group, "", 2), (&one_group, " -g G", 0), ("/*\n!b\n", " -g G", 2)]
+    {
+        cli.write("r/.git/info/sparse-checkout", patterns);
+        let output = cli.exits(code, &format!("config apply r/top/d --prune --dry-run{flags}"));
+        assert_eq!(output.stderr.contains("sparse checkout"), code == 2, "{patterns}");
+    }
+    cli.write("r/.git/config.worktree", "[core]\n\tsparseCheckout = false\n");
+    assert_contains(&cli.ok("config apply r/top/d --prune"), "delete G/b");
 }
 
 #[test]
@@ -104,7 +158,10 @@ fn prune_deletes_only_the_configs_of_its_source() {
     clone("two", "git@host:two.git", &[("x", "1"), ("a", "2")]);
     cli.fails(5, "config apply two/configs", "last applied by source host/one/configs");
     fs::remove_file(cli.path("two/configs/G/a")).unwrap();
-    assert_contains(&cli.ok("config apply two/configs --prune"), "keep G/shared (belongs to");
+    assert_contains(
+        &cli.ok("config apply two/configs --prune --force"),
+        "keep G/shared (belongs to",
+    );
     clone("job", "https://ci:secret@host/one", &[("a", "2"), ("shared", "1")]);
     // As an earlier release has pulled it.
     cli.write("job/configs/nacre-ai-record/mcp.orders.json", "{}");
@@ -118,12 +175,14 @@ fn prune_deletes_only_the_configs_of_its_source() {
 }
 
 #[test]
-fn a_source_is_recognized_by_its_name_or_its_files() {
+fn a_source_is_recognized_by_its_name_and_not_by_its_files() {
     let (_server, cli) = start();
     checkout(&cli, "first", &[("a", "1"), ("b", "1"), ("c", "1")]);
     cli.ok("config apply first");
     checkout(&cli, "second", &[("a", "1"), ("b", "2")]);
-    cli.fails(0, "config apply second --prune", "as a copy of source");
+    let message = cli.exits(5, "config apply second --prune").stderr;
+    assert_eq!((names(&cli), cli.get("b -g G")), (json!(["a", "b", "c"]), "1".into()));
+    cli.ok(&format!("config apply second --prune {}", message.lines().last().unwrap().trim()));
     assert_eq!((names(&cli), cli.get("b -g G")), (json!(["a", "b"]), "2".into()));
     // The first copy has not seen that change.
     cli.fails(5, "config apply first", "G/b: changed on the server by another checkout");
@@ -157,7 +216,7 @@ fn a_denied_group_publishes_nothing() {
     assert_eq!(names(&ci), json!([]));
     // An unchanged file needs no write permission.
     admin.put("b -g B", "1");
-    ci.fails(0, "config apply d", "the baselines of 1 configs were not recorded");
+    ci.fails(0, "config apply d", "no baseline was recorded for 1 config:");
     assert_eq!(names(&ci), json!(["a", "b"]));
 }
 

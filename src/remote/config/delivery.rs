@@ -201,10 +201,7 @@ pub fn wait(session: &Session, expected: Vec<Expected>, timeout_seconds: u64) ->
         interval = (interval * 2).min(INTERVAL_MAX);
     }
     if waiting.is_empty() {
-        note(&format!(
-            "listeners that are up to date: {}; long-polling clients count only while they poll",
-            confirmed.into_inner()
-        ));
+        note(&format!("listeners that are up to date: {}", confirmed.into_inner()));
     }
     let mut lines = Vec::new();
     for (expected, found) in waiting {

@@ -6,6 +6,8 @@ use nacre_reconcile::{Baseline, ClusterId, Conflict, Decision, Observation, Vers
 
 /// Why a config that `--prune` would delete is kept.
 pub const NO_FILE: &str = "has no file; --prune deletes the config";
+/// Why a config that has nothing to do with the directory is kept.
+pub const UNMANAGED: &str = "not applied or pulled by this source";
 
 /// The MD5s of a config; `None` where it does not exist.
 #[derive(Debug, Clone, Default)]
@@ -160,14 +162,12 @@ pub fn apply(versions: &Versions, prune: bool, force: bool) -> Action {
     let Versions { file, server, owner, .. } = versions;
     match decide(versions, versions.replaceable()) {
         Decision::InSync => Action::Unchanged,
-        _ if file.is_none() && !versions.is_managed() => {
-            Action::Keep("not applied or pulled by this source")
+        _ if file.is_none() && !versions.is_managed() => Action::Keep(UNMANAGED),
+        _ if file.is_none() && matches!(owner, Owner::Other(_)) => {
+            Action::Keep("belongs to another source")
         }
         _ if file.is_none() && !prune => Action::Keep(NO_FILE),
         _ if force => Action::copy(file, server),
-        _ if file.is_none() && matches!(owner, Owner::Other(_)) => {
-            Action::Keep("belongs to another source; --force deletes it")
-        }
         Decision::Copy { to: Local } | Decision::Delete { from: Local } => {
             Action::copy(file, server)
         }
@@ -193,7 +193,7 @@ mod tests {
         (0..4_096).map(move |number| Versions {
             file: md5(number),
             server: md5(number >> 2),
-            record: Record { base: md5(number >> 4), diffed: md5(number >> 6) },
+            record: Record { base: md5(number >> 4), diffed: md5(number >> 6), pulled: false },
             baseline: md5(number >> 8).filter(|_| number & 1_024 > 0),
             is_tracked: number & 1_024 > 0,
             owner: if number & 2_048 > 0 { Owner::Other("other".into()) } else { Owner::None },
@@ -221,8 +221,8 @@ mod tests {
             assert_ne!(apply(&it, false, true), Action::Delete);
             if apply(&it, true, true) == Action::Delete {
                 assert!(it.baseline.is_some() || it.record.base.is_some(), "{it:?}");
+                assert_eq!(it.owner, Owner::None, "{it:?}");
             }
-            assert!(apply(&it, true, false) != Action::Delete || it.owner == Owner::None, "{it:?}");
         }
     }
 }

@@ -1,9 +1,9 @@
 //! The output of `pull` and `apply`.
 
-use super::plan::{Action, Owner};
+use super::plan::{Action, Owner, UNMANAGED};
 use super::workspace::Item;
 use crate::error::{Error, listing};
-use crate::output::Output;
+use crate::output::{Output, count, note};
 use serde_json::{Value, json};
 
 /// The items that were changed or kept so far.
@@ -49,7 +49,13 @@ impl Report {
         let lines: Vec<_> = conflicts.clone().map(describe).collect();
         if lines.is_empty() {
             let kept = items.iter().filter(|item| matches!(item.action, Action::Keep(_)));
-            kept.for_each(|item| report.add(item));
+            // A shared namespace may have thousands, so only JSON lists them.
+            let (unmanaged, kept): (Vec<_>, Vec<_>) =
+                kept.partition(|item| item.action == Action::Keep(UNMANAGED) && !output.json);
+            if !unmanaged.is_empty() {
+                note(&format!("keeping {} {UNMANAGED}", count(unmanaged.len(), "config")));
+            }
+            kept.into_iter().for_each(|item| report.add(item));
             return Ok(report);
         }
         report.changes = conflicts.map(entry).collect();

@@ -1,19 +1,17 @@
 //! The name under which the server keeps a directory's baselines. All checkouts of a repository
 //! derive the same name, without a committed file or a `git` binary.
 
-use super::batch::Baseline;
-use crate::config::api::Key;
+use super::names;
 use crate::error::Error;
-use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 /// `HOST/REPOSITORY/PATH` inside a Git checkout with a remote; otherwise the absolute path.
 pub fn name(directory: &Path) -> Result<String, Error> {
     let path = fs::canonicalize(directory).map_err(|error| Error::file(directory, error))?;
-    let root = path.ancestors().find(|root| root.join(".git").exists());
-    let in_repository = root.and_then(|root| {
-        let config = fs::read_to_string(git_directory(root).join("config")).ok()?;
+    let in_repository = checkout_root(&path).and_then(|root| {
+        let (_, common) = git_directories(root);
+        let config = fs::read_to_string(common.join("config")).ok()?;
         let mut name = PathBuf::from(repository(remote_url(&config)?));
         name.extend(path.strip_prefix(root).ok()?);
         Some(name)
@@ -21,11 +19,47 @@ pub fn name(directory: &Path) -> Result<String, Error> {
     Ok(in_repository.as_ref().unwrap_or(&path).to_string_lossy().into_owned())
 }
 
-/// The directory with the repository's `config`, also for a submodule or a linked worktree.
-fn git_directory(root: &Path) -> PathBuf {
+/// Rejects a directory that a sparse checkout may have left incomplete.
+pub fn check_complete(directory: &Path, group: Option<&str>) -> Result<(), Error> {
+    let mut path = fs::canonicalize(directory).map_err(|error| Error::file(directory, error))?;
+    let Some(root) = checkout_root(&path).map(Path::to_owned) else { return Ok(()) };
+    path.extend(group.map(names::encode));
+    let (own, common) = git_directories(&root);
+    let read = |path: PathBuf| fs::read_to_string(path).unwrap_or_default();
+    let config = [common.join("config"), own.join("config.worktree")].map(read).join("\n");
+    if !is_sparse(&config) || includes(&read(own.join("info/sparse-checkout")), &root, &path) {
+        return Ok(());
+    }
+    let reason = "the sparse checkout may omit files, whose configs --prune would delete; check out \
+                  the whole directory, or select a complete group with --group";
+    Err(Error::file(directory, reason))
+}
+
+/// Whether the last value of `core.sparseCheckout` is true.
+fn is_sparse(config: &str) -> bool {
+    let config = config.to_lowercase();
+    let mut entries = config.lines().map(|line| line.split_once('=').unwrap_or((line, "true")));
+    let last = entries.rfind(|(key, _)| key.trim() == "sparsecheckout");
+    last.is_some_and(|(_, value)| !["false", "no", "off", "0"].contains(&value.trim()))
+}
+
+/// Whether a pattern names `path` or one of its parents, and no exclusion follows that pattern.
+fn includes(patterns: &str, root: &Path, path: &Path) -> bool {
+    let last = patterns.lines().rev().take_while(|line| !line.starts_with('!'));
+    last.filter(|line| !line.is_empty())
+        .any(|line| path.starts_with(root.join(line.trim_end_matches('*').trim_matches('/'))))
+}
+
+fn checkout_root(path: &Path) -> Option<&Path> {
+    path.ancestors().find(|root| root.join(".git").exists())
+}
+
+/// The Git directories of a checkout and of its repository. They differ for a linked worktree.
+fn git_directories(root: &Path) -> (PathBuf, PathBuf) {
     let link = fs::read_to_string(root.join(".git")).unwrap_or_default();
     let own = root.join(link.strip_prefix("gitdir:").map_or(".git", str::trim));
-    own.join(fs::read_to_string(own.join("commondir")).unwrap_or_default().trim())
+    let common = own.join(fs::read_to_string(own.join("commondir")).unwrap_or_default().trim());
+    (own, common)
 }
 
 /// The URL of `origin`, or else of the first remote.
@@ -58,31 +92,6 @@ fn repository(url: &str) -> String {
     let path = path.split('?').next().unwrap_or(path).trim_matches('/');
     let path = path.trim_end_matches(".git").trim_end_matches(['/', '.']);
     format!("{}/{path}", host.unwrap_or_default().to_lowercase())
-}
-
-/// The source of which a directory at a new path is a copy: it has files for most of that source's
-/// configs, and one of them is unchanged. Only sources that are named by a path qualify.
-pub fn original<'a>(
-    baselines: &'a [Baseline],
-    file_md5: &dyn Fn(&Key) -> Option<String>,
-) -> Option<&'a str> {
-    #[derive(Default)]
-    struct Counts {
-        configs: usize,
-        files: usize,
-        unchanged: usize,
-        owned: usize,
-    }
-    let mut sources = BTreeMap::<&str, Counts>::new();
-    for baseline in baselines.iter().filter(|it| it.source.starts_with('/')) {
-        let (counts, md5) = (sources.entry(&baseline.source).or_default(), file_md5(&baseline.key));
-        counts.configs += 1;
-        counts.files += usize::from(md5.is_some());
-        counts.unchanged += usize::from(md5.as_ref() == Some(&baseline.md5));
-        counts.owned += usize::from(md5.is_some() && baseline.owner);
-    }
-    sources.retain(|_, it| 2 * it.files > it.configs && it.unchanged > 0);
-    sources.into_iter().max_by_key(|(_, it)| it.owned).map(|(source, _)| source)
 }
 
 #[cfg(test)]

@@ -30,6 +30,9 @@ pub struct Record {
     /// The server's content in a later diff; empty if the config did not exist.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub diffed: Option<String>,
+    /// A later pull wrote or deleted the file, so other checkouts may not have that version yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub pulled: bool,
 }
 
 impl Record {

@@ -9,7 +9,7 @@ use crate::args::Apply;
 use crate::client::Session;
 use crate::config::{api, new_metadata};
 use crate::error::Error;
-use crate::output::note;
+use crate::output::{count, note};
 use nacre_shards::limits::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX};
 
 /// Performs the planned writes, or only checks them in a dry run.
@@ -111,9 +111,20 @@ fn write_single(session: &Session, item: &Item, comment: Option<&str>) -> Result
 
 /// Records the configs that already equal their files, and claims those without an owner, or all
 /// with `force`. Also removes the baselines of configs that are gone from both sides.
+///
+/// Pulled versions are left to a checkout that has received them through the repository. Until
+/// then, the old baseline protects them from checkouts that have the old files.
 pub fn unchanged(session: &Session, workspace: &Workspace, force: bool) {
     let unchanged = workspace.items.iter().filter(|item| item.action == Action::Unchanged);
-    let outdated = unchanged.filter_map(|item| {
+    let (pulled, unchanged): (Vec<_>, Vec<_>) =
+        unchanged.partition(|item| item.versions.record.pulled && !force);
+    if !pulled.is_empty() {
+        note(&format!(
+            "no baseline is recorded for {} until another checkout applies the same files",
+            count(pulled.len(), "pulled config")
+        ));
+    }
+    let outdated = unchanged.into_iter().filter_map(|item| {
         let versions = &item.versions;
         let claims = versions.file.is_some()
             && match versions.owner {
@@ -148,6 +159,9 @@ pub fn record(session: &Session, workspace: &Workspace, items: &[(&Item, bool)])
         }
     }
     if let Some(error) = first_error {
-        note(&format!("warning: the baselines of {failed} configs were not recorded: {error}"));
+        note(&format!(
+            "warning: no baseline was recorded for {}: {error}",
+            count(failed, "config")
+        ));
     }
 }

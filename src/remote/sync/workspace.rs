@@ -12,7 +12,7 @@ use crate::config::content;
 use crate::error::Error;
 use crate::output::note;
 use nacre_shards::config::class::{AGENT_TAG, ConfigClass};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A config that has a file, exists on the server, or has a baseline of this source.
 pub struct Item {
@@ -33,7 +33,7 @@ impl Item {
 
     /// Records that the file and the config both have this MD5, or do not exist.
     pub fn set_synchronized(&mut self, md5: Option<String>) {
-        self.versions.record = Record { base: md5, diffed: None };
+        self.versions.record = Record { base: md5, ..Record::default() };
     }
 }
 
@@ -44,6 +44,8 @@ pub struct Workspace {
     pub items: Vec<Item>,
     /// Empty if it is not specified and the directory does not exist.
     pub source: String,
+    /// The sources that have a baseline in any group.
+    pub sources: BTreeSet<String>,
     /// Why the server keeps no baselines.
     pub unsupported: Option<Unsupported>,
     state: State,
@@ -72,10 +74,11 @@ impl Workspace {
         let target = format!("{}/{}", cluster_id(session)?, session.namespace);
         let mut sides = sides(session, group, files)?;
         let Baselines { unsupported, items: mut baselines } = batch::baselines(session, group)?;
+        let sources = baselines.iter().map(|baseline| baseline.source.clone()).collect();
         baselines.retain(|baseline| group.is_none_or(|group| group == baseline.key.group));
         let source = match (&scope.source, &directory) {
             (Some(source), _) => source.clone(),
-            (None, Some(_)) => default_source(scope, &state, &baselines, &sides)?,
+            (None, Some(_)) => default_source(scope, &state)?,
             (None, None) => String::new(),
         };
         for baseline in baselines.iter().filter(|baseline| baseline.source == source) {
@@ -93,12 +96,16 @@ impl Workspace {
             item.versions.is_tracked = unsupported.is_none();
             item.action = decide(&item.versions);
             if item.action == Action::Unchanged {
-                item.set_synchronized(item.versions.file.clone());
+                let Versions { file, baseline, record, .. } = &item.versions;
+                let pulled = record.pulled && record.base == *file && baseline != file;
+                item.set_synchronized(file.clone());
+                item.versions.record.pulled = pulled;
             }
         }
         let prefix = group.map_or_else(String::new, |group| names::encode(group) + "/");
         records.retain(|path, _| !path.starts_with(&prefix));
-        Ok(Self { directory, items, source, unsupported, state, target, other_records: records })
+        let other_records = records;
+        Ok(Self { directory, items, source, sources, unsupported, state, target, other_records })
     }
 
     /// Rejects a directory that has only been used with other clusters or namespaces, as after a
@@ -179,24 +186,8 @@ fn is_users(session: &Session, key: &Key) -> Result<bool, Error> {
 }
 
 /// The source of a directory without `--source`.
-fn default_source(
-    scope: &Scope,
-    state: &State,
-    baselines: &[Baseline],
-    sides: &BTreeMap<Key, Item>,
-) -> Result<String, Error> {
+fn default_source(scope: &Scope, state: &State) -> Result<String, Error> {
     let name = source::name(&scope.directory)?;
-    if !name.starts_with('/') {
-        return Ok(name);
-    }
-    if let Some(recorded) = state.source.clone().filter(|source| source.starts_with('/')) {
-        return Ok(recorded);
-    }
-    let file_md5 = |key: &Key| sides.get(key)?.versions.file.clone();
-    let is_new = state.targets.is_empty() && baselines.iter().all(|it| it.source != name);
-    let original = is_new.then(|| source::original(baselines, &file_md5)).flatten();
-    if let Some(original) = original {
-        note(&format!("treating the directory as a copy of source {original}; see --source"));
-    }
-    Ok(original.map_or(name, str::to_owned))
+    let recorded = state.source.clone().filter(|it| it.starts_with('/') && name.starts_with('/'));
+    Ok(recorded.unwrap_or(name))
 }
