@@ -229,19 +229,27 @@ impl Store {
         let md5 = if let Expect::Md5(md5) = expect { md5 } else { ABSENT_MD5 };
         request.cas_md5 = Some(md5.to_owned().into());
         let call = ConfigCall::RegistryPublish { request: Box::new(request), by: self.by() };
-        self.decide(Call::Config(call)).await
+        self.decide(Call::Config(call)).await?;
+        self.remove_grays(namespace, &file.key).await
     }
 
     /// Succeeds if the config does not exist.
     pub async fn remove(&self, namespace: &str, key: &Key) -> Result<()> {
-        let request = ConfigRemoveRequest {
-            data_id: Some(key.data_id.clone().into()),
-            group: Some(key.group.clone().into()),
-            tenant: Some(namespace.to_owned().into()),
-            tag: None,
-        };
-        let call = ConfigCall::RegistryRemove { request: Box::new(request), by: self.by() };
-        self.decide(Call::Config(call)).await
+        self.remove_grays(namespace, key).await?;
+        let request = remove_request(namespace, key, None);
+        self.decide(Call::Config(ConfigCall::RegistryRemove { request, by: self.by() })).await
+    }
+
+    /// Removes the gray releases of a config, which clients would get instead of it.
+    pub async fn remove_grays(&self, namespace: &str, key: &Key) -> Result<()> {
+        // Those that an older release has accepted for an internal config are never served.
+        let entry = self.entry(namespace, key).filter(|_| !is_internal_group(&key.group));
+        let Some(entry) = entry else { return Ok(()) };
+        for gray in &*entry.grays {
+            let request = remove_request(namespace, key, Some(&gray.name));
+            self.decide(Call::Config(ConfigCall::RemoveGray { request, by: self.by() })).await?;
+        }
+        Ok(())
     }
 
     fn by(&self) -> By {
@@ -276,6 +284,19 @@ fn unexpected_answer() -> Error {
 
 fn md5_of(formal: &Variant) -> String {
     String::from_utf8_lossy(&formal.md5.hex()).into_owned()
+}
+
+fn remove_request(
+    namespace: &str,
+    key: &Key,
+    gray: Option<&str>,
+) -> Box<ConfigRemoveRequest<'static>> {
+    Box::new(ConfigRemoveRequest {
+        data_id: Some(key.data_id.clone().into()),
+        group: Some(key.group.clone().into()),
+        tenant: Some(namespace.to_owned().into()),
+        tag: gray.map(|name| name.to_owned().into()),
+    })
 }
 
 fn publish_request(namespace: &str, file: &File, content: String) -> ConfigPublishRequest<'static> {

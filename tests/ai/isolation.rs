@@ -125,3 +125,46 @@ fn a_private_resource_belongs_to_its_owner_and_not_to_the_name() {
     let successor = node.user(0, name, &all);
     assert_eq!([&successor, &admin].map(found), [[false; 6], [true; 6]]);
 }
+
+#[test]
+fn the_history_of_a_deleted_private_resource_stays_closed() {
+    let (node, name) = (shared(), "isolated-history");
+    let (admin, other) = (node.admin(0), node.user(0, name, &[("public:*:*", "rw")]));
+    let prompt = Prompt(&admin, name);
+    prompt.release("1", "isolated-past").data();
+    prompt.send("PUT", "/scope", &[("scope", "PRIVATE")]).data();
+    // Only the config API leaves a row at the current cluster version.
+    let key = [("groupName", "nacos-ai-prompt"), ("dataId", "isolated-history.json")];
+    admin.delete(CONFIG, &key).data();
+    prompt.send("DELETE", "", &[]).data();
+    other.post(CONFIG, &[&key[..], &[("content", "{}")]].concat()).data();
+
+    let list = |http: &Http| http.get("/v3/admin/cs/history/list", &key).data();
+    let id = list(&admin)["pageItems"][1]["id"].to_string().replace('"', "");
+    assert_eq!(list(&other)["totalCount"], 0);
+    let fields = [&key[..], &[("group", key[0].1), ("nid", &id)]].concat();
+    for path in ["/v1/cs/history", "/v2/cs/history/detail", "/v3/admin/cs/history"] {
+        let reads = |http: &Http| http.get(path, &fields).text().contains("isolated-past");
+        assert_eq!([&admin, &other].map(reads), [true, false], "{path}");
+    }
+}
+
+#[test]
+fn a_write_of_the_registry_ends_the_gray_releases_of_its_projections() {
+    let admin = shared().admin(0);
+    let prompt = Prompt(&admin, "isolated-gray");
+    let key = [("group", "nacos-ai-prompt"), ("dataId", "isolated-gray.json")];
+    let read = || admin.get("/v1/cs/configs", &key);
+    let shadow = || {
+        let beta = [&key[..], &[("content", "shadow")]].concat();
+        admin.with_header("betaIps", "127.0.0.1").post("/v1/cs/configs", &beta);
+        assert_eq!(read().text(), "shadow");
+    };
+    prompt.release("1", "one").data();
+    shadow();
+    prompt.release("2", "two").data();
+    assert!(read().text().contains("two"));
+    shadow();
+    prompt.send("DELETE", "", &[]).data();
+    assert_eq!(read().status, 404);
+}

@@ -217,6 +217,9 @@ impl<T: ResourceType> Resources<'_, T> {
 
     async fn write_files(&self, pass: &mut Pass<'_>, files: &[Hashed]) -> Result<()> {
         let (store, namespace) = (self.cx.store(), self.cx.namespace());
+        for (file, _) in files {
+            store.remove_grays(namespace, &file.key).await?;
+        }
         for batch in files.chunks(BATCH_CONFIGS) {
             let outdated: Vec<_> = batch
                 .iter()

@@ -7,6 +7,7 @@ use crate::http_api::input::Input;
 use crate::http_api::route::Version;
 use crate::http_api::{Api, Refused, response, unexpected};
 use nacre_proto::code::Code;
+use nacre_shards::config::class::ConfigClass;
 use nacre_shards::config::entry::Entry;
 use nacre_shards::durable::history::Operation;
 use nacre_shards::durable::question::{HistoryRow, StateQuery, StateReply};
@@ -33,7 +34,7 @@ pub async fn v1(api: &Api, input: &Input<'_>) -> Answered {
 pub async fn list(api: &Api, input: &Input<'_>) -> Answered {
     let key = key(api, input)?;
     let (number, size) = paging(input)?;
-    match ask(api, StateQuery::Page { key, number, size }).await? {
+    match read(api, input, StateQuery::Page { key, number, size }).await? {
         StateReply::Page { total, rows } => {
             let items = rows.iter().map(|row| shown::past(input, row)).collect();
             let page = paged(total, number, size, items);
@@ -81,14 +82,14 @@ pub async fn recent(api: &Api, input: &Input<'_>) -> Answered {
 pub async fn row(api: &Api, input: &Input<'_>) -> Answered {
     let key = key(api, input)?;
     let number = id(input, "nid")?;
-    one(input, ask(api, StateQuery::Row { key, number }).await?, number)
+    one(input, read(api, input, StateQuery::Row { key, number }).await?, number)
 }
 
 /// One change, with the state before and after it (`ConfigHistoryInfoDetail`).
 pub async fn detail(api: &Api, input: &Input<'_>) -> Answered {
     let key = key(api, input)?;
     let number = id(input, "nid")?;
-    let row = match ask(api, StateQuery::Row { key: key.clone(), number }).await? {
+    let row = match read(api, input, StateQuery::Row { key: key.clone(), number }).await? {
         StateReply::Row(Some(row)) => row,
         other => return one(input, other, number),
     };
@@ -139,7 +140,7 @@ async fn after(api: &Api, key: &ConfigKey, row: &HistoryRow) -> Result<Option<sh
 pub async fn previous(api: &Api, input: &Input<'_>) -> Answered {
     let key = key(api, input)?;
     let id = id(input, "id")?;
-    one(input, ask(api, StateQuery::Previous { key, id }).await?, id)
+    one(input, read(api, input, StateQuery::Previous { key, id }).await?, id)
 }
 
 fn one(input: &Input<'_>, known: StateReply, id: u64) -> Answered {
@@ -171,6 +172,23 @@ fn id(input: &Input<'_>, name: &str) -> Result<u64, Fail> {
     let text = required(input, name, input.get(name))?.trim();
     let number = text.parse::<u64>();
     Ok(number.map_err(|_| Refused::invalid(format!("For input string: \"{text}\"")))?)
+}
+
+/// Queries the history of a config for the sender of a request. Only administrators get that of a
+/// projection: a row outlives its AI resource, and does not record whether that was private.
+pub async fn read(api: &Api, input: &Input<'_>, query: StateQuery) -> Result<StateReply, Refused> {
+    let (name, empty) = match &query {
+        StateQuery::Page { key, .. } => {
+            (key.name(), StateReply::Page { total: 0, rows: Vec::new() })
+        }
+        StateQuery::Row { key, .. } | StateQuery::Previous { key, .. } => {
+            (key.name(), StateReply::Row(None))
+        }
+        _ => return ask(api, query).await,
+    };
+    let is_visible = ConfigClass::from_key(name.group, name.data_id).is_user()
+        || input.who.as_ref().is_none_or(|who| api.authenticator.is_administrator(&who.user));
+    if is_visible { ask(api, query).await } else { Ok(empty) }
 }
 
 /// Queries the Raft core.

@@ -5,7 +5,7 @@
 
 mod changes;
 
-use super::history::ask;
+use super::history::{ask, read};
 use super::{Answered, Parts, required};
 use crate::http_api::input::Input;
 use crate::http_api::{Api, Refused, response};
@@ -51,7 +51,7 @@ pub async fn review(api: &Api, input: &Input<'_>) -> Answered {
     let (mut base, mut deleted) = (None, Value::Null);
     let began_with = input.get("baseMd5").filter(|md5| !Md5::of("").is(md5));
     if entry.is_none() || began_with.is_some_and(|md5| !is_published(entry.as_deref(), md5)) {
-        let mut versions = history(api, &key).await?;
+        let mut versions = history(api, input, &key).await?;
         versions.retain(|row| row.gray.is_none());
         deleted = versions.first().filter(|_| entry.is_none()).map_or(Value::Null, deletion);
         let known = began_with.and_then(|md5| versions.iter().find(|row| row.md5.is(md5)));
@@ -60,7 +60,7 @@ pub async fn review(api: &Api, input: &Input<'_>) -> Answered {
         }
     }
     if let (Some(name), Some(entry)) = (input.get("grayName"), &entry) {
-        base = base_of_release(api, entry, name, mine).await?;
+        base = base_of_release(api, input, entry, name, mine).await?;
     }
     let texts = Texts {
         of_type: input.text("type"),
@@ -134,6 +134,7 @@ fn now(entry: &Entry) -> Value {
 /// far, or if the release no longer has this content.
 async fn base_of_release(
     api: &Api,
+    input: &Input<'_>,
     entry: &Entry,
     name: &str,
     content: &str,
@@ -142,7 +143,7 @@ async fn base_of_release(
     if entry.gray(name).is_none_or(|gray| encryption::readable(data_id, &gray.variant) != content) {
         return Ok(None);
     }
-    let rows = history(api, &entry.key).await?;
+    let rows = history(api, input, &entry.key).await?;
     let is_start = |row: &HistoryRow| {
         row.operation == Operation::Insert && row.gray.as_ref().is_some_and(|it| *it.name == *name)
     };
@@ -156,9 +157,13 @@ async fn base_of_release(
 }
 
 /// The history of a config and its gray releases, newest first, without contents.
-async fn history(api: &Api, key: &ConfigKey) -> Result<Vec<HistoryRow>, Refused> {
+async fn history(
+    api: &Api,
+    input: &Input<'_>,
+    key: &ConfigKey,
+) -> Result<Vec<HistoryRow>, Refused> {
     let page = StateQuery::Page { key: key.clone(), number: 1, size: VERSIONS_MAX };
-    Ok(match ask(api, page).await? {
+    Ok(match read(api, input, page).await? {
         StateReply::Page { rows, .. } => rows,
         _ => Vec::new(),
     })
