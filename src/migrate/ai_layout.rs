@@ -49,6 +49,11 @@ pub fn is_registry_group(group: &str) -> bool {
     GROUP_PREFIXES.iter().any(|prefix| group.starts_with(prefix))
 }
 
+/// Whether the key is that of a projection, which may hold a private resource.
+pub fn is_projection(name: &Name) -> bool {
+    ConfigClass::from_key(&name.group, &name.data_id) == ConfigClass::Projection
+}
+
 /// Whether the key alone does not rule out that a config belongs to a resource.
 pub fn may_be_part(Name { group, data_id, .. }: &Name) -> bool {
     matches!(&**group, AGENT_INDEX_GROUP | "agent-version")
@@ -125,6 +130,17 @@ impl Layout {
         let starts = name.rmatch_indices(['-', '.', ':']).map(|(at, _)| &name[..=at]);
         let mut keys = [name].into_iter().chain(starts).chain([""]);
         keys.find_map(|key| self.owners.get(&(group.to_owned(), key.to_owned())))
+    }
+
+    /// Makes each projection without a known resource a resource of its own. For a server whose
+    /// records cannot be read.
+    pub fn isolate_projections(&mut self) {
+        let is_unowned =
+            |name: &&Name| is_projection(name) && self.owner(&name.group, &name.data_id).is_none();
+        let names: Vec<_> = self.configs.keys().filter(is_unowned).cloned().collect();
+        for name in names {
+            self.own(&format!("config {name}"), &name.group, &name.data_id);
+        }
     }
 
     fn own(&mut self, id: &str, group: &str, key: &str) {

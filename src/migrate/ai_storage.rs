@@ -21,15 +21,19 @@ pub fn is_unavailable(fault: &Fault) -> bool {
     matches!(fault.status, 403 | 501)
 }
 
-/// `None` if the server lacks the path.
-fn if_supported<T>(result: Result<T, Fault>) -> Result<Option<T>, Fault> {
-    match result {
-        Err(fault) if fault.status == 404 => Ok(None),
-        result => result.map(Some),
-    }
-}
-
 impl Side {
+    /// `None` if the server lacks the path. Release 0.1 reports that like a disabled registry. Its
+    /// version is read again, because an upgraded server hides the records from the config API.
+    fn if_supported<T>(&self, result: Result<T, Fault>) -> Result<Option<T>, Fault> {
+        match result {
+            Err(fault) if fault.status == 404 => Ok(None),
+            Err(fault) if fault.status == 501 && self.current_version()?.starts_with("0.1.") => {
+                Ok(None)
+            }
+            result => result.map(Some),
+        }
+    }
+
     /// The records or the contents of a namespace.
     ///
     /// # Errors
@@ -54,7 +58,7 @@ impl Side {
             let paging = [("pageNo", &*page_number), ("pageSize", &*size)];
             let pairs = [[self.tenant(namespace), self.group(group)], paging].concat();
             let list = |path| self.http.json(Method::Get, path, &pairs, &[]);
-            let page = if_supported(list(&path))?.map_or_else(|| list(LIST.third), Ok)?;
+            let page = self.if_supported(list(&path))?.map_or_else(|| list(LIST.third), Ok)?;
             for value in rows(&page, &["pageItems"]) {
                 let [data_id, id, md5, kind] =
                     ["dataId", "id", "md5", "type"].map(|member| text(value, &[member]));
@@ -76,7 +80,7 @@ impl Side {
             return Ok(None);
         }
         if self.is_nacre() {
-            return if_supported(self.http.json(Method::Get, STORAGE, &self.named(name), &[]));
+            return self.if_supported(self.http.json(Method::Get, STORAGE, &self.named(name), &[]));
         }
         let record = self.derived_records(&name.namespace, Some(&name.data_id))?.pop();
         Ok(record.map(|(_, content)| json!({ "content": content, "type": "json" })))
@@ -93,7 +97,7 @@ impl Side {
         old: Option<Md5>,
     ) -> Result<(), Fault> {
         let publish = || self.publish_at(STORAGE, name, config, old, None);
-        match self.is_nacre() && if_supported(publish())?.is_some() {
+        match self.is_nacre() && self.if_supported(publish())?.is_some() {
             true => Ok(()),
             false => self.publish(name, config, old, None),
         }
@@ -105,7 +109,7 @@ impl Side {
     /// A request fails.
     pub fn remove_part(&self, name: &Name) -> Result<(), Fault> {
         let remove = || self.http.json(Method::Delete, STORAGE, &self.named(name), &[]);
-        match self.is_nacre() && if_supported(remove())?.is_some() {
+        match self.is_nacre() && self.if_supported(remove())?.is_some() {
             true => Ok(()),
             false => self.remove_config(name),
         }

@@ -18,6 +18,8 @@ use nacre_shards::config::class::{AI_RECORD_GROUP, is_internal_group};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+const PRIVATE: &str = "it is private, and Nacos would publish it";
+
 /// The parts of a resource on the source.
 #[derive(Debug, Default)]
 struct Resource {
@@ -42,6 +44,8 @@ pub struct Resources {
     source: Layout,
     target: Layout,
     all: BTreeMap<Id, Resource>,
+    /// Why the records of a server cannot be read. No resource is copied then.
+    unavailable: Option<String>,
 }
 
 impl Resources {
@@ -67,10 +71,13 @@ impl Resources {
             namespace: namespace.to_owned(),
             source: Layout::read(from, jobs, |name| source.config(name).map(content))?,
             target: Layout::read(to, jobs, |name| target.config(name).map(content))?,
-            all: BTreeMap::new(),
+            ..Self::default()
         };
+        if !this.source.configs.is_empty() || !this.target.configs.is_empty() {
+            this.check_records(source, target)?;
+        }
         this.all = this.compare_configs();
-        this.check_scopes(source, target)?;
+        this.check_scopes(target);
         let has_resources = !this.all.is_empty() || !this.target.roots.is_empty();
         if let Some(source) = source.server().filter(|_| has_resources) {
             this.compare_services(source, target, jobs)?;
@@ -78,26 +85,29 @@ impl Resources {
         Ok(this)
     }
 
-    /// Leaves out the resources that would lose their scope.
-    fn check_scopes(&mut self, source: &Source, target: &Side) -> Result<(), Fault> {
-        if self.all.is_empty() {
-            return Ok(());
-        }
-        for side in source.server().into_iter().chain([target]) {
-            match side.internal_configs(&self.namespace, AI_RECORD_GROUP) {
-                Err(fault) if is_unavailable(&fault) => {
-                    let reason = format!("{}: {fault}", ai_layout::UNAVAILABLE);
-                    self.all.values_mut().for_each(|it| it.conflict = Some(reason.clone()));
-                }
-                result => drop(result?),
+    /// Finds out whether both servers serve their records.
+    fn check_records(&mut self, source: &Source, target: &Side) -> Result<(), Fault> {
+        let check = |side: &Side| match side.internal_configs(&self.namespace, AI_RECORD_GROUP) {
+            Err(fault) if is_unavailable(&fault) => {
+                Ok(Some(format!("{}: {fault}", ai_layout::UNAVAILABLE)))
             }
+            result => result.map(|_| None),
+        };
+        let (old, new) = (source.server().map_or(Ok(None), check)?, check(target)?);
+        if old.is_some() {
+            self.source.isolate_projections();
         }
-        for (id, record) in self.source.records.iter().filter(|_| !target.is_nacre()) {
-            if let Some(resource) = self.all.get_mut(id).filter(|_| record["scope"] == "PRIVATE") {
-                resource.conflict = Some("it is private, and Nacos would publish it".to_owned());
-            }
-        }
+        self.unavailable = old.or(new);
         Ok(())
+    }
+
+    /// Leaves out the resources that would lose their scope.
+    fn check_scopes(&mut self, target: &Side) {
+        for (id, resource) in &mut self.all {
+            let is_private = self.source.records.get(id).is_some_and(|it| it["scope"] == "PRIVATE");
+            let exposure = (is_private && !target.is_nacre()).then(|| PRIVATE.to_owned());
+            resource.conflict = self.unavailable.clone().or(exposure).or(resource.conflict.take());
+        }
     }
 
     fn compare_configs(&self) -> BTreeMap<Id, Resource> {
@@ -198,9 +208,23 @@ impl Resources {
         id.and_then(|id| self.all.get(id)).is_some_and(|resource| resource.conflict.is_some())
     }
 
-    /// One line for each resource that is left out, with the reason.
+    /// One line for each resource that is left out because it differs, with the reason.
     pub fn conflicts(&self) -> Vec<String> {
-        let line = |(id, it): (&Id, &Resource)| Some(self.line(id, it.conflict.as_deref()?));
+        self.left_out(false)
+    }
+
+    /// One line for each resource that is left out because it could lose its scope.
+    pub fn scope_errors(&self) -> Vec<String> {
+        self.left_out(true)
+    }
+
+    fn left_out(&self, for_scope: bool) -> Vec<String> {
+        let line = |(id, it): (&Id, &Resource)| {
+            let conflict = it.conflict.as_deref()?;
+            let is_for_scope = self.unavailable.is_some() || conflict == PRIVATE;
+            let reason = self.unavailable.as_deref().unwrap_or(conflict);
+            (is_for_scope == for_scope).then(|| self.line(id, reason))
+        };
         self.all.iter().filter_map(line).collect()
     }
 

@@ -99,6 +99,10 @@ impl Plan {
     fn ai_conflicts(&self) -> Vec<String> {
         self.ai.values().flat_map(Resources::conflicts).collect()
     }
+
+    fn ai_scope_errors(&self) -> Vec<String> {
+        self.ai.values().flat_map(Resources::scope_errors).collect()
+    }
 }
 
 impl Import<'_> {
@@ -487,7 +491,8 @@ impl Import<'_> {
         list(&mut text, &format!("rejected by the new server: {refusals}"), &refused);
         let (is_complete, absent) = self.compare(plan, &mut text)?;
         self.save_copied(plan, &absent, refusals > 0)?;
-        let count = plan.ai_missing.len() + plan.ai_conflicts().len();
+        let count =
+            plan.ai_missing.len() + plan.ai_conflicts().len() + plan.ai_scope_errors().len();
         if count > 0 {
             let _ = writeln!(text, "AI resources that were not imported: {count}; see the plan");
         }
@@ -586,6 +591,7 @@ impl Import<'_> {
             );
             let _ = writeln!(text, "  {}", conflicts.join("\n  "));
         }
+        list(&mut text, "AI resources that would lose their scope:", &plan.ai_scope_errors());
         list(&mut text, "warning:", &plan.warnings);
         text
     }

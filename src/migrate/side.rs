@@ -86,6 +86,11 @@ impl Side {
         self.product == "nacre"
     }
 
+    /// The version of the server at this address now.
+    pub(super) fn current_version(&self) -> Result<String, Fault> {
+        Ok(text(&self.get(STATE, &[])?, &["version"]))
+    }
+
     /// The id of the nacre cluster at this address now; `None` for Nacos.
     ///
     /// # Errors

@@ -6,6 +6,8 @@ use crate::moving::support::{data, delete, import, output, post, post_with, put,
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
+const CONFIG: &str = "/v3/admin/cs/config";
+
 fn ai(path: &str) -> String {
     format!("/v3/admin/ai/{path}")
 }
@@ -225,6 +227,86 @@ fn the_bridge_copies_resources_whole_and_never_merges_them() {
     let left: Vec<_> = configs(&new).into_iter().filter(is_left).map(|[group, ..]| group).collect();
     assert_eq!(left, ["nacre-ai-record"], "only the tombstone");
     assert_eq!(data(&new, &ai("prompt/list"), &[])["totalCount"], 0);
+}
+
+#[test]
+fn the_bridge_undoes_no_deletion_without_a_valid_baseline() {
+    let (old, new) = (Server::start(), Server::start());
+    let state = new.home().join("bridge");
+    fill(&old);
+    assert_eq!(import(&old.address(), &new, &["--state", state.to_str().expect("a path")]).1, 0);
+    delete(&new, &ai("prompt"), &[("promptKey", "greeting")]);
+    // It leaves no tombstone, so only the import knows of it.
+    delete(&old, &ai("a2a"), &[("agentName", "Travel Agent")]);
+    let before = [configs(&old), configs(&new)];
+    let reports = |expected: &str| {
+        let (text, exit) = bridge(&old, &new);
+        assert!(exit == 1 && text.contains(expected), "{text}");
+        text
+    };
+    let text = reports("greeting: deleted on the new server before a baseline existed");
+    assert!(text.contains("Travel Agent: deleted on the old server before"), "{text}");
+
+    // The baseline of a deletion, from before a restore of the old server.
+    let id = |server| data(server, "/v3/admin/core/state", &[])["cluster_id"].to_string();
+    let write_baselines = |old: &str| {
+        let fixture = include_str!("recorded/ai-resources.json");
+        let baselines = fixture.replace("\"OLD\"", old).replace("\"NEW\"", &id(&new));
+        std::fs::write(state.join("ai-resources.json"), baselines).expect("write the baselines");
+    };
+    write_baselines("\"1\"");
+    reports("greeting: nacre was restored or replaced");
+    assert_eq!([configs(&old), configs(&new)], before);
+    // Without a restore, the prompt was created again.
+    write_baselines(&id(&old));
+    reports("greeting: create on the new server");
+}
+
+#[test]
+fn no_projection_is_copied_while_its_scope_is_unknown() {
+    let old = Server::start_with(&["-D", "nacos.extension.ai.enabled=false"]);
+    let new = Server::start();
+    let mirror = [("groupName", "nacos-ai-prompt"), ("dataId", "p.json"), ("content", "{}")];
+    post(&old, "/v3/admin/cs/config", &mirror);
+    for (text, exit) in [import(&old.address(), &new, &[]), bridge(&old, &new)] {
+        assert!(exit == 1 && text.contains("p.json: its scope is unknown"), "{text}");
+        assert!(!text.contains("delete it") && configs(&new).is_empty(), "{text}");
+    }
+}
+
+/// Release 0.1 has no storage API, and serves the records as configs.
+#[test]
+fn a_private_resource_of_release_0_1_keeps_its_record() {
+    let origin = Server::start();
+    publish_prompt(&origin, "1.0.0");
+    put(&origin, &ai("prompt/scope"), &[("promptKey", "greeting"), ("scope", "PRIVATE")]);
+    let stored = configs(&origin);
+    let read = |[group, id, _]: &[String; 3]| {
+        data(&origin, &ai("storage"), &[("groupName", group), ("dataId", id)])
+    };
+    let rows: Vec<_> = stored.iter().map(read).collect();
+    let list = |group: &str| {
+        let rows: Vec<_> = rows.iter().filter(|it| it["groupName"] == group).collect();
+        (format!("{CONFIG}/list?groupName={group}"), 200, page(rows.len(), json!(rows)))
+    };
+    let mut responses = vec![
+        ("/v3/admin/core/state".into(), 200, json!({"version": "0.1.0", "cluster_id": "1"})),
+        ("/v3/admin/core/namespace/list".into(), 200, json!([{"namespace": "public"}])),
+        (ai("storage"), 501, Value::Null),
+        (ai("storage/list"), 501, Value::Null),
+    ];
+    for (ask, status, data) in ["nacre-ai-record", "nacre-ai-content"].map(list) {
+        responses.push((format!("{ask}&namespaceId=public&pageNo=1"), status, data));
+    }
+    for row in rows.iter().filter(|it| it["groupName"].to_string().contains("nacre-ai-")) {
+        let id = row["dataId"].as_str().expect("a data ID");
+        responses.push((format!("{CONFIG}?dataId={id}&namespaceId=public"), 200, row.clone()));
+    }
+    let responses: Vec<_> = responses.iter().map(|it| (&*it.0, it.1, it.2.clone())).collect();
+    let new = Server::start();
+    let (text, _) = import_from(&nacos_3_3(&responses), &new);
+    let prompt = data(&new, &ai("prompt/governance"), &[("promptKey", "greeting")]);
+    assert_eq!(prompt["scope"], "PRIVATE", "{text}");
 }
 
 #[test]

@@ -22,6 +22,16 @@ const REQUESTS: &str = "resolve";
 /// Hexadecimal digits of an id.
 pub const ID_DIGITS: usize = 12;
 
+/// The reason if the server at this position has deleted an item that has no valid baseline.
+pub fn early_deletion(at: usize) -> String {
+    format!("deleted on the {} server before a baseline existed", SIDE_NAMES[at])
+}
+
+/// The reason if the server at this position has an older state than the baseline.
+pub fn rollback(at: usize) -> String {
+    format!("the {} server was restored, lost data or was edited in SQL", SIDE_NAMES[at])
+}
+
 /// An item that waits for a user's decision.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Conflict {

@@ -4,7 +4,7 @@
 mod plan;
 mod snapshot;
 
-use super::conflicts::{Conflict, ID_DIGITS};
+use super::conflicts::{self, Conflict, ID_DIGITS};
 use super::discovery::{Changes, Discovery};
 use super::journal::Digest;
 use super::options::{Mode, Options, REPLICAS, SIDE_NAMES, index};
@@ -15,11 +15,11 @@ use crate::configs::{Name, hex};
 use crate::http::Fault;
 use crate::item::Item;
 use crate::side::Side;
-use crate::state::{StateDirectory, StateError, write_record};
-use nacre_reconcile::{ClusterId, Replica};
+use crate::state::{Imported, StateDirectory, StateError, write_record};
+use nacre_reconcile::Replica;
 use nacre_shards::config::class::AI_RECORD_GROUP;
 use nacre_shards::config::md5::Md5;
-use plan::{Parts, Plan};
+use plan::{Baseline, Clusters, Parts, Plan};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use snapshot::Snapshot;
@@ -34,18 +34,9 @@ const POLL_EVERY_MS: u64 = 3_000;
 /// The window of [`Options::deletions_max`].
 const DELETION_WINDOW_MS: u64 = 60_000;
 
-/// The last state that both servers had.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Baseline {
-    configs: Parts,
-    nacos_revision: u64,
-}
-
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+/// The content of [`BASELINES`].
+#[derive(Debug, Default, Serialize, Deserialize)]
 struct Baselines {
-    /// The servers that they are valid for.
-    clusters: [Option<ClusterId>; 2],
     namespaces: BTreeMap<String, BTreeMap<Id, Baseline>>,
 }
 
@@ -70,11 +61,21 @@ struct Namespace {
     problems: Vec<Problem>,
 }
 
+impl Namespace {
+    /// Why the scopes of its resources are unknown.
+    fn error(&self) -> Option<&String> {
+        self.records.as_ref()?.as_ref().err()
+    }
+}
+
 pub struct Resources<'a> {
     sides: [&'a Side; 2],
     options: &'a Options,
     directory: &'a StateDirectory,
     baselines: Baselines,
+    clusters: Clusters,
+    /// The configs in the registry's groups that an import has seen on each server.
+    imported: [BTreeSet<Name>; 2],
     namespaces: BTreeMap<String, Namespace>,
     /// Read by [`Resources::scan`] for [`Resources::reconcile`].
     snapshots: Vec<(String, Snapshot<'a>)>,
@@ -99,6 +100,8 @@ impl<'a> Resources<'a> {
             options,
             directory,
             baselines: directory.load(BASELINES)?.unwrap_or_default(),
+            clusters: [None; 2],
+            imported: Default::default(),
             namespaces: BTreeMap::new(),
             snapshots: Vec::new(),
             requests: HashMap::new(),
@@ -135,19 +138,20 @@ impl<'a> Resources<'a> {
         }
     }
 
+    /// Call at the start, and after a server was restored or replaced.
+    pub fn restart(&mut self, clusters: Clusters, imported: &Imported) {
+        let name = |item: &Item| match item {
+            Item::Config(name) if ai_layout::is_registry_group(&name.group) => Some(name.clone()),
+            _ => None,
+        };
+        self.imported =
+            [&imported.items, &imported.copied].map(|it| it.iter().filter_map(name).collect());
+        (self.clusters, self.namespaces, self.poll_due_ms) = (clusters, BTreeMap::new(), 0);
+    }
+
     /// Reads the namespaces in which resources may have changed, and takes their configs out of
     /// `changes`.
-    pub fn scan(
-        &mut self,
-        clusters: [Option<ClusterId>; 2],
-        discovery: &mut Discovery<'_>,
-        changes: &mut Changes,
-        now_ms: u64,
-    ) {
-        if self.baselines.clusters != clusters {
-            self.baselines = Baselines { clusters, ..Baselines::default() };
-            (self.namespaces, self.poll_due_ms) = (BTreeMap::new(), 0);
-        }
+    pub fn scan(&mut self, discovery: &mut Discovery<'_>, changes: &mut Changes, now_ms: u64) {
         for items in [&mut changes.listed, &mut changes.notified] {
             items.retain(|item| match item {
                 Item::Config(name) if ai_layout::is_registry_group(&name.group) => {
@@ -158,7 +162,9 @@ impl<'a> Resources<'a> {
                 _ => true,
             });
         }
-        if now_ms >= self.poll_due_ms && self.options.mode != Mode::InstancesOnly {
+        let is_unlisted = |it: &Namespace| it.is_due && it.records.is_none();
+        let is_poll_due = now_ms >= self.poll_due_ms || self.namespaces.values().any(is_unlisted);
+        if is_poll_due && self.options.mode != Mode::InstancesOnly {
             self.poll_due_ms = now_ms + POLL_EVERY_MS;
             discovery.namespaces.iter().for_each(|id| self.poll(id));
         }
@@ -173,6 +179,12 @@ impl<'a> Resources<'a> {
                 }
             };
             for name in std::mem::take(&mut namespace.changed) {
+                // Without the records, a projection of a private resource looks like any config.
+                if namespace.error().is_some() && ai_layout::is_projection(&name) {
+                    let exists = (0..2).any(|at| snapshot.row(at, &name).is_some());
+                    namespace.changed.extend(exists.then_some(name));
+                    continue;
+                }
                 if !snapshot.contains(&name) {
                     changes.notified.push(Item::Config(name));
                     continue;
@@ -190,9 +202,7 @@ impl<'a> Resources<'a> {
         let namespace = self.namespaces.entry(id.to_owned()).or_default();
         let is_denied = |error: &String| error.starts_with(ai_layout::UNAVAILABLE);
         // Without resources, a request that the server denies is not worth repeating.
-        if namespace.records.as_ref().is_some_and(|it| it.as_ref().is_err_and(is_denied))
-            && namespace.problems.is_empty()
-        {
+        if namespace.error().is_some_and(is_denied) && namespace.problems.is_empty() {
             return;
         }
         let mut listed = String::new();
@@ -224,34 +234,18 @@ impl<'a> Resources<'a> {
         let before = std::mem::replace(&mut self.requests, requests.clone());
         self.deleted_ms.retain(|ms| now_ms < ms + DELETION_WINDOW_MS);
         for (namespace, snapshot) in std::mem::take(&mut self.snapshots) {
-            let saved = self.baselines.namespaces.remove(&namespace).unwrap_or_default();
-            let mut baselines = saved.clone();
-            baselines.retain(|id, _| snapshot.resources.contains_key(id));
-            let is_deleted = |id: &&Id| {
-                let [old, new] = snapshot.parts(id);
-                old.is_empty() != new.is_empty()
-            };
-            let deletions = self.deleted_ms.len() + baselines.keys().filter(is_deleted).count();
-            let pass = Pass {
-                namespace: &namespace,
-                snapshot: &snapshot,
-                pauses_deletions: deletions > self.options.deletions_max,
-                now_ms,
-            };
-            let mut problems = Vec::new();
-            for id in snapshot.resources.keys() {
-                let result =
-                    self.reconcile_one(&pass, id, baselines.entry(id.clone()).or_default());
-                let failure = |fault| Problem::Failure(format!("{}: {fault}", snapshot.title(id)));
-                problems.extend(result.unwrap_or_else(|fault| Some(failure(fault))));
+            let state = self.namespaces.entry(namespace.clone()).or_default();
+            if let Some(reason) = state.error() {
+                let titles = snapshot.resources.keys().map(|id| snapshot.title(id));
+                let unowned = state.changed.iter().filter(|name| !snapshot.is_owned(name));
+                let items =
+                    titles.chain(unowned.map(|name| Item::Config(name.clone()).to_string()));
+                state.problems =
+                    items.map(|it| Problem::Failure(format!("{it}: {reason}"))).collect();
+                continue;
             }
-            baselines.retain(|_, baseline| !baseline.configs.is_empty());
-            self.namespaces.entry(namespace.clone()).or_default().problems = problems;
-            let has_changed = baselines != saved;
-            self.baselines.namespaces.insert(namespace, baselines);
-            if has_changed && !self.options.dry_run {
-                self.directory.save(BASELINES, &self.baselines)?;
-            }
+            let problems = self.reconcile_namespace(&namespace, &snapshot, now_ms)?;
+            self.namespaces.entry(namespace).or_default().problems = problems;
         }
         for namespace in self.namespaces.values_mut() {
             let is_requested = |problem: &Problem| match problem {
@@ -268,40 +262,93 @@ impl<'a> Resources<'a> {
         self.namespaces.values().any(|namespace| namespace.is_due)
     }
 
+    fn reconcile_namespace(
+        &mut self,
+        namespace: &str,
+        snapshot: &Snapshot<'_>,
+        now_ms: u64,
+    ) -> Result<Vec<Problem>, StateError> {
+        let saved = self.baselines.namespaces.remove(namespace).unwrap_or_default();
+        let is_deleted = |(id, baseline): &(&Id, &Baseline)| {
+            let [old, new] = snapshot.parts(id);
+            let is_valid = baseline.clusters == self.clusters;
+            is_valid && !baseline.configs.is_empty() && old.is_empty() != new.is_empty()
+        };
+        let deletions = self.deleted_ms.len() + saved.iter().filter(is_deleted).count();
+        let pauses_deletions = deletions > self.options.deletions_max;
+        let pass = Pass { namespace, snapshot, pauses_deletions, now_ms };
+        let (mut baselines, mut problems) = (BTreeMap::new(), Vec::new());
+        for id in snapshot.resources.keys().chain(saved.keys()).collect::<BTreeSet<_>>() {
+            let mut baseline = saved.get(id).cloned();
+            let result = self.reconcile_one(&pass, id, &mut baseline);
+            let failure = |fault| Problem::Failure(format!("{}: {fault}", snapshot.title(id)));
+            problems.extend(result.unwrap_or_else(|fault| Some(failure(fault))));
+            baselines.extend(baseline.map(|it| (id.clone(), it)));
+        }
+        let has_changed = baselines != saved;
+        self.baselines.namespaces.insert(namespace.to_owned(), baselines);
+        if has_changed && !self.options.dry_run {
+            self.directory.save(BASELINES, &self.baselines)?;
+        }
+        Ok(problems)
+    }
+
+    fn baseline(&self, snapshot: &Snapshot<'_>, id: &Id, parts: &Parts) -> Result<Baseline, Fault> {
+        let nacos_revision = snapshot.nacos_revision(id)?;
+        Ok(Baseline { clusters: self.clusters, configs: parts.clone(), nacos_revision })
+    }
+
+    /// [`plan::plan`], with the evidence of the servers and of imports.
+    fn plan(
+        &self,
+        Pass { snapshot, pauses_deletions, .. }: &Pass<'_>,
+        id: &Id,
+        baseline: Option<&Baseline>,
+        parts: &[Parts; 2],
+    ) -> Result<Plan, Fault> {
+        let valid = baseline.filter(|it| it.clusters == self.clusters);
+        let mut was_deleted = [false; 2];
+        for at in (0..2).filter(|at| parts[*at].is_empty() && !parts[1 - at].is_empty()) {
+            let mut configs = snapshot.resources[id][1 - at].iter();
+            let is_imported = configs.any(|row| self.imported[at].contains(&row.name));
+            was_deleted[at] = valid.is_none() && (is_imported || snapshot.has_deleted(at, id)?);
+        }
+        let plan = plan::plan(baseline, self.clusters, parts, was_deleted);
+        let (&Plan::CopyFrom(from), Some(valid)) = (&plan, valid) else { return Ok(plan) };
+        Ok(if snapshot.is_outdated(from, id, valid.nacos_revision)? {
+            Plan::Conflict(conflicts::rollback(from))
+        } else if parts[from].is_empty() && *pauses_deletions {
+            Plan::Conflict("too many deletions in a minute".to_owned())
+        } else {
+            plan
+        })
+    }
+
     fn reconcile_one(
         &mut self,
         pass: &Pass<'_>,
         id: &Id,
-        baseline: &mut Baseline,
+        baseline: &mut Option<Baseline>,
     ) -> Result<Option<Problem>, Fault> {
         let Pass { namespace, snapshot, .. } = *pass;
-        if let Some(Err(reason)) = self.namespaces.get(namespace).and_then(|it| it.records.as_ref())
-        {
-            return Err(Fault::rejected(reason.clone()));
-        }
         let (parts, title) = (snapshot.parts(id), snapshot.title(id));
-        let (from, reason) = match plan::plan(&baseline.configs, &parts) {
+        let (from, reason) = match self.plan(pass, id, baseline.as_ref(), &parts)? {
             Plan::InSync => {
-                if baseline.configs != parts[0] {
-                    let nacos_revision = snapshot.nacos_revision(id)?;
-                    *baseline = Baseline { configs: parts[0].clone(), nacos_revision };
+                let is_current =
+                    |it: &Baseline| it.clusters == self.clusters && it.configs == parts[0];
+                if !baseline.as_ref().is_some_and(is_current) {
+                    *baseline = Some(self.baseline(snapshot, id, &parts[0])?);
                 }
                 let omission = snapshot.omission(0, id).or(snapshot.omission(1, id));
                 return Ok(omission.map(|reason| Problem::Skipped(format!("{title}: {reason}"))));
             }
-            Plan::Conflict => (None, "it differs, and has changed on both servers"),
-            Plan::CopyFrom(from) if baseline.configs.is_empty() => (Some(from), ""),
-            Plan::CopyFrom(from) if snapshot.is_outdated(from, id, baseline.nacos_revision)? => {
-                (None, "a server has an older state, or has lost it without a deletion")
-            }
-            Plan::CopyFrom(from) if parts[from].is_empty() && pass.pauses_deletions => {
-                (None, "too many deletions in a minute")
-            }
-            Plan::CopyFrom(from) => (Some(from), ""),
+            Plan::Conflict(reason) => (None, reason),
+            Plan::CopyFrom(from) => (Some(from), String::new()),
         };
-        let conflict = conflict(&title, reason, &parts);
-        let overwrites = self.options.overwrite && parts.iter().all(|it| !it.is_empty());
-        let winner = overwrites.then(|| self.options.mode.winner());
+        let conflict = conflict(&title, &reason, &parts);
+        let overwrites =
+            |winner: &Replica| self.options.overwrite && !parts[index(*winner)].is_empty();
+        let winner = Some(self.options.mode.winner()).filter(overwrites);
         let Some(from) = from.or(self.requests.get(&conflict.id).copied().or(winner).map(index))
         else {
             return Ok(Some(Problem::Conflict(conflict)));
@@ -332,8 +379,7 @@ impl<'a> Resources<'a> {
         let _ = writeln!(io::stdout(), "{line}");
         (if is_deletion { &mut self.removed } else { &mut self.copied })[to] += 1;
         self.deleted_ms.extend(is_deletion.then_some(pass.now_ms));
-        baseline.configs.clone_from(&parts[from]);
-        baseline.nacos_revision = snapshot.nacos_revision(id)?;
+        *baseline = Some(self.baseline(snapshot, id, &parts[from])?);
         Ok(None)
     }
 }

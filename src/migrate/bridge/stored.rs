@@ -294,7 +294,9 @@ impl<'a> Stored<'a> {
         if is_new {
             self.discovery = Discovery::new(self.sides, self.options);
             let imported = Some(self.directory.imported()?).filter(|it| it.clusters == clusters);
-            let items = imported.into_iter().flat_map(|it| it.items);
+            let imported = imported.unwrap_or_default();
+            self.resources.restart(clusters, &imported);
+            let items = imported.items.into_iter();
             self.imported =
                 items.filter(|it| matches!(it, Item::Instance(..) | Item::Namespace(_))).collect();
         }
@@ -311,7 +313,7 @@ impl<'a> Stored<'a> {
             self.paused.retain(|item| is_synced(&item));
             changes.notified.extend(self.paused.iter().cloned());
         }
-        self.resources.scan(clusters, &mut self.discovery, &mut changes, now_ms);
+        self.resources.scan(&mut self.discovery, &mut changes, now_ms);
         // A copy can be lost again between two lists, so a difference counts without a change.
         let differing = instances.digests.iter().filter(|(_, [old, new])| old != new);
         let unnoticed = differing.filter(|(item, _)| !self.problems.contains_key(item));

@@ -1,31 +1,77 @@
 //! The decision for one AI resource. No I/O.
 
+use super::super::conflicts;
 use super::super::journal::Digest;
+use nacre_reconcile::{ClusterId, Conflict};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The digest of each config of a resource, by `GROUP DATA_ID`. Empty if it does not exist.
 pub type Parts = BTreeMap<String, Digest>;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The cluster ids of the old and the new server; Nacos has none.
+pub type Clusters = [Option<ClusterId>; 2];
+
+/// The last state that both servers had.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Baseline {
+    /// The servers that it is valid for.
+    pub clusters: Clusters,
+    /// Empty after a deletion, which keeps a restore from bringing the resource back.
+    pub configs: Parts,
+    pub nacos_revision: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Plan {
     InSync,
     /// Copy from the server at this position.
     CopyFrom(usize),
-    Conflict,
+    Conflict(String),
 }
 
-/// A resource is copied if only one server has changed the configs that differ. Configs that are
-/// equal already do not count, so an interrupted copy is continued.
-pub fn plan(baseline: &Parts, sides: &[Parts; 2]) -> Plan {
+/// Decides by the rules for configs. `was_deleted` is true for a server that lacks the resource
+/// and is known to have had it; it counts only without a valid baseline.
+pub fn plan(
+    baseline: Option<&Baseline>,
+    clusters: Clusters,
+    sides: &[Parts; 2],
+    was_deleted: [bool; 2],
+) -> Plan {
+    if sides[0] == sides[1] {
+        return Plan::InSync;
+    }
+    let conflict = |conflict: Conflict| Plan::Conflict(conflict.to_string());
+    let is_replaced = |at: usize| baseline.is_some_and(|it| it.clusters[at] != clusters[at]);
+    let from = match (baseline, [0, 1].map(is_replaced)) {
+        (Some(baseline), [false, false]) => {
+            let from = changed_side(&baseline.configs, sides);
+            return from.map_or_else(|| conflict(Conflict::BothChanged), Plan::CopyFrom);
+        }
+        (_, [true, false]) if sides[0].is_empty() => 1,
+        (_, [false, true]) if sides[1].is_empty() => 0,
+        // What a restored server has may have been changed or deleted since the backup.
+        (_, [true, false] | [false, true]) => return conflict(Conflict::ClusterChanged),
+        _ => match changed_side(&Parts::new(), sides) {
+            Some(from) => from,
+            None => return conflict(Conflict::NoBaseline),
+        },
+    };
+    match was_deleted[1 - from] {
+        true => Plan::Conflict(conflicts::early_deletion(1 - from)),
+        false => Plan::CopyFrom(from),
+    }
+}
+
+/// The only server that has changed the configs that differ. Configs that are equal already do not
+/// count, so an interrupted copy is continued.
+fn changed_side(baseline: &Parts, sides: &[Parts; 2]) -> Option<usize> {
     let [old, new] = sides;
     let differing = || old.keys().chain(new.keys()).filter(|key| old.get(*key) != new.get(*key));
     let has_changed = |side: &Parts| differing().any(|key| side.get(key) != baseline.get(key));
-    match sides.each_ref().map(has_changed) {
-        [false, false] => Plan::InSync,
-        [true, false] => Plan::CopyFrom(0),
-        [false, true] => Plan::CopyFrom(1),
-        [true, true] => Plan::Conflict,
-    }
+    let [old, new] = sides.each_ref().map(has_changed);
+    (old != new).then_some(usize::from(new))
 }
 
 #[cfg(test)]
@@ -38,21 +84,53 @@ mod tests {
         words.split_whitespace().map(|it| (it[..1].to_owned(), Md5::of(it).into())).collect()
     }
 
+    fn clusters(ids: [u128; 2]) -> Clusters {
+        ids.map(|id| Some(ClusterId(id)))
+    }
+
+    fn baseline(words: &str) -> Baseline {
+        Baseline { clusters: clusters([1, 2]), configs: parts(words), nacos_revision: 0 }
+    }
+
     #[test]
     fn a_resource_is_never_merged() {
-        for (baseline, old, new, expected) in [
+        let conflict = || Plan::Conflict(Conflict::BothChanged.to_string());
+        for (base, old, new, expected) in [
             ("", "r1 a1", "r1 a1", Plan::InSync),
             ("", "r1 a1", "", Plan::CopyFrom(0)),
             ("", "r1 a1", "a1", Plan::CopyFrom(0)),
-            ("", "r1", "r2", Plan::Conflict),
+            ("", "r1", "r2", conflict()),
             ("r1 a1", "r1 a1", "r2 a1 b1", Plan::CopyFrom(1)),
             ("r1 a1", "r1 a1 b1", "r2 a1 b1", Plan::CopyFrom(1)),
             ("r1 a1", "", "r1 a1", Plan::CopyFrom(0)),
-            ("r1 a1", "r1 a2", "r2 a1", Plan::Conflict),
-            ("r1 a1", "", "r1 a1 b1", Plan::Conflict),
+            ("r1 a1", "r1 a2", "r2 a1", conflict()),
+            ("r1 a1", "", "r1 a1 b1", conflict()),
         ] {
-            let found = plan(&parts(baseline), &[parts(old), parts(new)]);
-            assert_eq!(found, expected, "{baseline} | {old} | {new}");
+            let sides = [parts(old), parts(new)];
+            let was_deleted = sides.each_ref().map(Parts::is_empty);
+            let found = plan(Some(&baseline(base)), clusters([1, 2]), &sides, was_deleted);
+            assert_eq!(found, expected, "{base} | {old} | {new}");
+        }
+    }
+
+    #[test]
+    fn no_deletion_is_undone_without_a_valid_baseline() {
+        let conflict = |conflict: Conflict| Plan::Conflict(conflict.to_string());
+        let deleted = |at| Plan::Conflict(conflicts::early_deletion(at));
+        for (base, ids, old, new, was_deleted, expected) in [
+            (None, [1, 2], "r1", "", [false, false], Plan::CopyFrom(0)),
+            (None, [1, 2], "r1", "", [false, true], deleted(1)),
+            (None, [1, 2], "", "r1", [true, false], deleted(0)),
+            (None, [1, 2], "r1", "r2", [false, false], conflict(Conflict::NoBaseline)),
+            (Some(""), [3, 2], "r1", "", [false, false], conflict(Conflict::ClusterChanged)),
+            (Some("r2"), [1, 3], "r2", "r1", [false, false], conflict(Conflict::ClusterChanged)),
+            (Some("r1"), [1, 3], "r1", "", [false, false], Plan::CopyFrom(0)),
+            (Some("r1"), [3, 2], "", "r1", [true, false], deleted(0)),
+            (Some("r1"), [3, 4], "", "r1", [false, false], Plan::CopyFrom(1)),
+        ] {
+            let sides = [parts(old), parts(new)];
+            let found = plan(base.map(baseline).as_ref(), clusters(ids), &sides, was_deleted);
+            assert_eq!(found, expected, "{base:?} | {ids:?} | {old} | {new}");
         }
     }
 }

@@ -34,6 +34,10 @@ impl<'a> Snapshot<'a> {
         let layouts = [layout(sides[0])?, layout(sides[1])?];
         let mut resources = BTreeMap::<Id, [Vec<Row>; 2]>::new();
         for (at, layout) in layouts.iter().enumerate() {
+            // A deleted resource needs a baseline too.
+            for id in layout.records.keys() {
+                resources.entry(id.clone()).or_default();
+            }
             for (name, row) in &layout.configs {
                 let owner = [at, 1 - at]
                     .into_iter()
@@ -53,8 +57,12 @@ impl<'a> Snapshot<'a> {
     /// prompts' mirrors.
     pub fn contains(&self, name: &Name) -> bool {
         let Name { group, data_id, .. } = name;
-        self.layouts.iter().any(|layout| layout.owner(group, data_id).is_some())
+        self.is_owned(name)
             || (group != PROMPT_INDEX_GROUP && !ConfigClass::from_key(group, data_id).is_user())
+    }
+
+    pub fn is_owned(&self, name: &Name) -> bool {
+        self.layouts.iter().any(|layout| layout.owner(&name.group, &name.data_id).is_some())
     }
 
     pub fn row(&self, at: usize, name: &Name) -> Option<&Row> {
@@ -117,6 +125,14 @@ impl<'a> Snapshot<'a> {
     pub fn nacos_revision(&self, id: &Id) -> Result<u64, Fault> {
         let index = self.index(id).filter(|_| !self.sides[0].is_nacre());
         index.map_or(Ok(0), |name| Ok(self.sides[0].revision(name)?.number))
+    }
+
+    /// Whether a server has recorded a deletion of the resource.
+    pub fn has_deleted(&self, at: usize, id: &Id) -> Result<bool, Fault> {
+        if let Some(record) = self.record(at, id) {
+            return Ok(ai_layout::is_tombstone(record));
+        }
+        self.index(id).map_or(Ok(false), |name| Ok(self.sides[at].revision(name)?.is_deletion))
     }
 
     /// Whether the state on a server is older than the baseline, as after a restore or a stale

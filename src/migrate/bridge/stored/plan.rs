@@ -1,6 +1,7 @@
 //! What the bridge does with one item: [`decide`], and the evidence that only the bridge has.
 
 use crate::bridge::access::Reading;
+use crate::bridge::conflicts;
 use crate::bridge::journal::{Digest, Entry};
 use crate::bridge::options::{Options, SIDE_NAMES, index};
 use crate::configs::REPLAY_USER;
@@ -127,8 +128,7 @@ fn target(
             return Err(format!("the {attributes} differs, and the baseline cannot resolve that"));
         }
         Decision::Conflict(Conflict::RolledBack(side)) => {
-            let side = SIDE_NAMES[index(side)];
-            return Err(format!("the {side} server was restored, lost data or was edited in SQL"));
+            return Err(conflicts::rollback(index(side)));
         }
         Decision::Conflict(conflict) => return Err(conflict.to_string()),
         Decision::InSync => unreachable!("the versions differ"),
@@ -136,8 +136,7 @@ fn target(
     let replaced = seen.version(target);
     let is_valid = entry.is_some_and(|it| is_same_old(it) && it.baseline.cluster == seen.cluster);
     if !is_valid && (evidence.is_imported && entry.is_none() || replaced.revision > Some(0)) {
-        let side = SIDE_NAMES[index(target)];
-        return Err(format!("deleted on the {side} server before a baseline existed"));
+        return Err(conflicts::early_deletion(index(target)));
     }
     Ok(target)
 }
