@@ -220,9 +220,9 @@ impl Shard {
 
     /// Reports that the process did not run for `gap_ms`: every deadline of a client moves by that
     /// time. Call it before the input that arrived meanwhile is handled.
-    pub fn stalled(&mut self, gap_ms: u64) {
+    pub fn stalled(&mut self, now: Now, gap_ms: u64) {
         self.stalled_ms += gap_ms;
-        self.owner.stalled_ms = self.stalled_ms;
+        self.owner.stalled(now, gap_ms);
         self.has_lost_clients |= gap_ms >= FAILOVER_STALL_MS;
     }
 

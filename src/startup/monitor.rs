@@ -17,6 +17,7 @@ use nacre_runtime::process::stop::Phase;
 use nacre_shards::config::function_mode::Module;
 use nacre_shards::distro::assessment::{Assessment, Inputs};
 use nacre_shards::distro::retention::Visibility;
+use nacre_shards::message::reset::Place;
 use nacre_storage::raft::runtime::spawn;
 use nacre_storage::raft::{Group, Role};
 use std::collections::{BTreeMap, BTreeSet};
@@ -164,11 +165,11 @@ impl Monitor {
         readiness.impair(Impairment::Behind, self.lag.is_behind() || is_stalled);
         readiness.impair(Impairment::Forked, cluster.status.is_forked);
         let mode = self.node.shared.tables.modules().local();
-        let can_replace =
-            |node: &u64| cluster.peer(*node).is_some_and(|of| of.view.function_mode.includes(mode));
-        let (serves_naming, has_replacement) =
-            (mode.serves(Module::Naming), assessment.replacements.iter().any(can_replace));
-        readiness.impair(Impairment::IncompleteView, serves_naming && has_replacement);
+        let replacements = assessment.replacements.iter().filter_map(|node| cluster.peer(*node));
+        let replacement = replacements
+            .filter(|hello| mode.serves(Module::Naming) && hello.view.function_mode.includes(mode))
+            .min_by_key(|hello| hello.clients);
+        readiness.set_replacement(replacement.and_then(|hello| Place::of_member(&hello.address)));
         if let Some(is_superseded) = cluster.is_superseded() {
             readiness.impair(Impairment::Foreign, is_superseded);
         }

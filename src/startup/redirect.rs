@@ -28,12 +28,8 @@ pub async fn run(node: Rc<Node>, group: Group<Replica>) {
         let is_eligible =
             |hello: &&Hello| hello.is_ready() && hello.view.function_mode.includes(mode);
         let has_alternative = cluster.peers().chain(cluster.foreign()).any(|of| is_eligible(&of));
-        let is_replacement = |hello: &&Hello| {
-            hello.identity.is_some_and(|of| assessment.replacements.contains(&of.node))
-        };
-        let replacements = cluster.peers().filter(is_eligible).filter(is_replacement);
-        let replacement = replacements.min_by_key(|hello| hello.clients);
         let (own, readiness) = (node.me.clients.get(), &node.shared.readiness);
+        let replacement = readiness.replacement();
         match readiness.get() {
             State::Starting | State::Stopping => {}
             _ if readiness.has_stale_store() && has_alternative => {
@@ -41,10 +37,9 @@ pub async fn run(node: Rc<Node>, group: Group<Replica>) {
             }
             State::Impaired if replacement.is_some() => {
                 // Only subscribers are harmed by staying.
-                let to = replacement.map(|hello| hello.address.as_str());
-                redirect(&node, |_| Which::Subscribers, to).await;
+                redirect(&node, |_| Which::Subscribers, replacement.clone()).await;
                 if backoff.is_due(own) {
-                    redirect(&node, |_| Which::Optional, to).await;
+                    redirect(&node, |_| Which::Optional, replacement).await;
                 }
             }
             _ if assessment.is_in_minority => {
@@ -70,13 +65,11 @@ async fn rebalance(node: &Node, peers: impl Iterator<Item = &Hello>) {
     let Some((count, to)) = surplus(node.me.clients.get(), &others, ROUND_SECONDS) else { return };
     let cores = u64::from(node.shared.cores);
     let share = |core: u16| Which::Any(((count + cores - 1 - u64::from(core)) / cores) as usize);
-    redirect(node, share, Some(to)).await;
+    redirect(node, share, Place::of_member(to)).await;
 }
 
 /// Asks clients of each core to reconnect, to the member at `to` or to a server of their choice.
-async fn redirect(node: &Node, which: impl Fn(u16) -> Which, to: Option<&str>) {
-    let to = to.and_then(|to| to.rsplit_once(':'));
-    let to = to.map(|(ip, port)| Place { ip: ip.into(), port: port.into() });
+async fn redirect(node: &Node, which: impl Fn(u16) -> Which, to: Option<Place>) {
     for core in 0..node.shared.cores {
         let reset = Box::new(Reset { which: which(core), to: to.clone() });
         // A busy core keeps its clients until the next round.

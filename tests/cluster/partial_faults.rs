@@ -62,8 +62,10 @@ fn followers_that_lose_each_other_shed_their_subscribers_and_delete_no_override(
     assert!(bed[first].status().json["alerts"]["incomplete-view"].is_string());
     let list = send(&bed, first, "GET", "/nacos/v1/ns/instance/list", &disable[..1]);
     assert_eq!(list.status, 503);
-    let query = connect(&bed, first).query(&ServiceName::public("orders"), "", false);
-    assert!(query.is_err_and(|error| error.to_string().contains("incomplete")));
+    let [querier, newcomer] = [first; 2].map(|node| connect(&bed, node));
+    assert!(querier.query(&ServiceName::public("orders"), "", false).is_err());
+    assert!(newcomer.subscribe(&ServiceName::public("orders"), "").is_err());
+    wait_redirected(&newcomer);
     assert_eq!(bed[first].endpoint().read("app"), Ok(None), "configs are still served");
     subscriber.wait_closed(DEADLINE).expect("the node closes the subscriber");
     assert!(stream.status(DEADLINE).expect("the stream ends").starts_with("14 "));

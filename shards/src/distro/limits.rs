@@ -63,5 +63,8 @@ pub const RECONNECT_GRACE_FACTOR: u64 = 10;
 /// link has broken, the view stops being complete within this time.
 pub const HANDOVER_MS: u64 = MEMBER_SILENCE_MS + DISTRO_COMPARE_MS;
 
+/// A peer's revision that is ahead of the clock by more than this stems from a wrong clock.
+pub const REVISION_LEAP_MS: u64 = 5_000;
+
 /// Milliseconds between sweeps for the silent HTTP clients of a departed node.
 pub const SILENT_SWEEP_MS: u64 = 2_000;

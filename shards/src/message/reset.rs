@@ -28,3 +28,10 @@ pub struct Place {
     pub ip: Box<str>,
     pub port: Box<str>,
 }
+
+impl Place {
+    /// From a member's address, `HOST:PORT`.
+    pub fn of_member(address: &str) -> Option<Self> {
+        address.rsplit_once(':').map(|(ip, port)| Self { ip: ip.into(), port: port.into() })
+    }
+}

@@ -286,6 +286,14 @@ impl HeartbeatTable {
         (Self::deadline(record) <= now_ms).then(|| (record.service, record.name.client()))
     }
 
+    /// The service and key of an instance that other nodes have removed if it has not sent them a
+    /// heartbeat during `silence_ms`.
+    pub fn expired_elsewhere(&self, at: u32, silence_ms: u64) -> Option<(ServiceId, ClientKey)> {
+        let record = self.records.get(at).filter(|record| record.route != Route::DIRECT)?;
+        let is_late = silence_ms >= u64::from(record.times.timeout);
+        is_late.then(|| (record.service, record.name.client()))
+    }
+
     /// A timer entry expired while missing beats must have no consequence.
     pub fn look_later(&mut self, at: u32, tick: Tick, now_ms: u64, wheel: &mut Wheel) {
         if let Some(record) = self.records.get_mut(at).filter(|record| record.tick == tick) {

@@ -5,7 +5,9 @@ use crate::auth::resource::of_service;
 use crate::auth::{Action, Subject};
 use crate::config::table::Tables;
 use crate::key::ClientKey;
-use crate::limits::{DATAGRAM_LIST_BYTES_MAX, DATAGRAMS_PER_TURN_MAX, LOOKS_PER_TURN_MAX};
+use crate::limits::{
+    DATAGRAM_LIST_BYTES_MAX, DATAGRAMS_PER_TURN_MAX, LOOKS_PER_TURN_MAX, MEMBER_SILENCE_MS,
+};
 use crate::message::effect::Effect;
 use crate::message::event::Cause;
 use crate::naming::host::Publication;
@@ -23,6 +25,24 @@ impl OwnerState {
     /// Running time of the process, ms: the time since the start without stalls.
     pub(super) fn run_time_ms(&self, now: Now) -> u64 {
         now.tick_ms.saturating_sub(self.stalled_ms)
+    }
+
+    /// The process did not run for `gap_ms`. For that time, the node was isolated.
+    pub fn stalled(&mut self, now: Now, gap_ms: u64) {
+        self.stalled_ms += gap_ms;
+        if self.distro.is_none() {
+            return;
+        }
+        self.log.restart_cleanup(now);
+        if gap_ms <= MEMBER_SILENCE_MS || !self.log.is_health_check_enabled() {
+            return;
+        }
+        for at in 0..self.heartbeats.end() {
+            if let Some(client) = self.heartbeats.expired_elsewhere(at, gap_ms - MEMBER_SILENCE_MS)
+            {
+                self.disown(now, at, client);
+            }
+        }
     }
 
     /// When [`Self::handle_timers`] or [`Self::check`] has something to do, in `tick_ms`.
@@ -60,7 +80,7 @@ impl OwnerState {
                 }
                 Timer::Heartbeat(at) if !judges || self.retains_silent(at, lived_ms) => {
                     if let Some(overdue) = self.heartbeats.overdue(at, tick, lived_ms) {
-                        changed |= judges && self.disown(now, at, overdue);
+                        changed |= judges && self.is_isolated() && self.disown(now, at, overdue);
                     }
                     self.heartbeats.look_later(at, tick, lived_ms, &mut self.wheel);
                 }

@@ -1,6 +1,7 @@
 //! How the owner core exchanges publications with other nodes ([`crate::distro`]).
 
 use crate::distro::item::{Change, Items, Origin};
+use crate::distro::limits::REVISION_LEAP_MS;
 use crate::distro::{Peer, REPLY_BYTES, Reply, Request, Route, item};
 use crate::key::{ClientKey, Core, Home, ServiceKey};
 use crate::limits::CLEANED_PER_TICK_MAX;
@@ -215,7 +216,7 @@ impl OwnerState {
             // Items that make no sense are left out; the digests will show it.
             let Ok(change) = item::read(bytes) else { continue };
             match change {
-                Change::Shown { revision } => self.begin_above(revision),
+                Change::Shown { revision } => self.follow_revision(now, revision),
                 // What is registered here from now on is later than all that was registered there,
                 // even if that has not arrived yet.
                 Change::Clock { unix_ms } => {
@@ -260,6 +261,20 @@ impl OwnerState {
         }
         if !whole.is_empty() {
             self.drop_missing(now, peer, &whole);
+        }
+    }
+
+    /// Continues above a peer's revision. If that is far ahead of the clock, a starting node also
+    /// raises the services that it has loaded from the log, which no change would raise otherwise.
+    fn follow_revision(&mut self, now: Now, revision: u64) {
+        let is_leap = revision > self.changes.floor.max(now.unix_ms) + REVISION_LEAP_MS;
+        self.begin_above(revision);
+        if is_leap && !self.retention.reachability.has_started {
+            for id in self.services.ids() {
+                if let Some(service) = self.services.get(id) {
+                    self.changes.change(now, id, service);
+                }
+            }
         }
     }
 

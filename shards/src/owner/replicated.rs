@@ -88,6 +88,11 @@ impl Log {
         self.cleanup_since_ms = (!is_blocked).then(|| self.cleanup_since_ms.unwrap_or(now.tick_ms));
     }
 
+    /// The view was not complete until now, whatever the assessment says.
+    pub(super) fn restart_cleanup(&mut self, now: Now) {
+        self.cleanup_since_ms = self.cleanup_since_ms.and(Some(now.tick_ms));
+    }
+
     /// Number of commands that wait for room.
     pub fn waiting(&self) -> usize {
         self.proposals.len()

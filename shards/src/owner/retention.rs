@@ -6,7 +6,7 @@
 //! serves: its client may have registered elsewhere and deregistered since.
 
 use crate::distro::item::{self, Origin};
-use crate::distro::limits::{RETURN_MS, RETURN_WAIT_MS_MAX};
+use crate::distro::limits::{HANDOVER_MS, RETURN_MS, RETURN_WAIT_MS_MAX};
 use crate::distro::retention::{self, Decision, Retained, Visibility, decide};
 use crate::distro::{Part, Reachability, Reply};
 use crate::key::{ClientKey, Peer, ServiceKey};
@@ -152,6 +152,10 @@ impl OwnerState {
         !is_excluded && retained.is_some_and(|retained| !retained.has_expired(*conditions))
     }
 
+    pub(super) fn is_isolated(&self) -> bool {
+        self.retention.reachability.conditions.visibility == Visibility::Isolated
+    }
+
     /// On an isolated node, replaces a silent HTTP client by a copy that only this node lists. When
     /// the partition heals, the client is dead or belongs to another node, and replicating it would
     /// override either fact. Returns whether it was replaced.
@@ -161,13 +165,12 @@ impl OwnerState {
         at: u32,
         (id, client): (ServiceId, ClientKey),
     ) -> bool {
-        let is_isolated = self.retention.reachability.conditions.visibility == Visibility::Isolated;
-        let Some(service) = self.services.look(id).filter(|_| is_isolated) else { return false };
+        let Some(service) = self.services.look(id) else { return false };
         // In a larger service, the client's next registration would not find the copy.
         let publication = service.publishers.get(client).cloned();
         let is_small = service.publishers.len() < REPLACED_SEARCHED_MAX;
         let Some(publication) = publication.filter(|_| is_small) else { return false };
-        let (key, orphan) = (service.key.clone(), self.add_orphan(now, id));
+        let (key, orphan) = (service.key.clone(), self.add_orphan(now, id, HANDOVER_MS));
         let version = Flags::RETAINED.to_version(1);
         let is_copied = self.put_version(now, &key, orphan, Box::new(publication), version).is_ok();
         if is_copied {
@@ -177,12 +180,12 @@ impl OwnerState {
         is_copied
     }
 
-    /// A new key for a publication that no node replicates. It expires with the next digests.
-    fn add_orphan(&mut self, now: Now, id: ServiceId) -> ClientKey {
+    /// A new key for a publication that no node replicates.
+    fn add_orphan(&mut self, now: Now, id: ServiceId, grace_ms: u64) -> ClientKey {
         let (since_ms, slot) = (self.run_time_ms(now), self.retention.next_sequence());
         let client = ClientKey::Remote { peer: Peer::MOVING, core: 0, slot, generation: 0 };
-        let moving = Moving { id, client, since_ms, grace_ms: DISTRO_COMPARE_MS };
-        self.retention.expire_at(since_ms + moving.grace_ms, moving);
+        let moving = Moving { id, client, since_ms, grace_ms };
+        self.retention.expire_at(since_ms + grace_ms, moving);
         client
     }
 
@@ -314,7 +317,7 @@ impl OwnerState {
         if client.beats() || !may_move || self.retention.has_moved(service, client, publication) {
             return self.lose(now, id, client);
         }
-        let orphan = self.add_orphan(now, id);
+        let orphan = self.add_orphan(now, id, DISTRO_COMPARE_MS);
         let Some((distro, service)) = self.distro.as_mut().zip(self.services.get(id)) else {
             return;
         };

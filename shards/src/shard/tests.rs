@@ -120,7 +120,7 @@ fn a_stall_moves_what_clients_are_judged_by() {
     handle(&mut shard, 0, Message::Started);
     let peer = "10.0.0.7:5000".parse().unwrap();
     handle(&mut shard, 0, Message::Connected { conn: key(1), peer, id_ms: 1 });
-    shard.stalled(30_000);
+    shard.stalled(now(40_000), 30_000);
     let mut effects = Effects::default();
     shard.tick(now(40_000), &mut effects);
     assert_eq!(effects.list, []);

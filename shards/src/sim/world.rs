@@ -267,7 +267,7 @@ impl World {
         let now = self.now();
         let gap_ms = std::mem::take(&mut self.servers[at].gap_ms);
         if gap_ms > 1_000 {
-            self.servers[at].shard.stalled(gap_ms);
+            self.servers[at].shard.stalled(now, gap_ms);
         }
         let mut effects = Effects::default();
         for _ in 0..self.random.between(1, self.faults.turn_inputs_max) {

@@ -17,7 +17,6 @@ use nacre_shards::auth::Denial;
 use nacre_shards::key::ConnKey;
 use nacre_shards::limits::REFUSED_DELAY_MS;
 use nacre_shards::message::Message;
-use nacre_shards::message::body::Body;
 use nacre_shards::message::effect::Effect;
 use nacre_shards::response;
 use std::cell::RefCell;
@@ -108,11 +107,13 @@ impl HeldCalls {
         self.0.read_barrier.as_ref().filter(|barrier| is_read && barrier.is_active()).cloned()
     }
 
-    /// The error response to a query for instances, while this node's lists are incomplete. Unlike
-    /// a subscriber, its client would never receive a correction.
-    pub fn list_rejection(&self, kind: Kind) -> Option<Body> {
-        let barrier = self.0.read_barrier.as_ref().filter(|_| kind == Kind::ServiceQuery)?;
-        Some(response::naming::typed_error(kind, 503, &barrier.check_lists().err()?.text))
+    /// The rejection of a request for instances, while this node's lists are incomplete. It is
+    /// delayed, so that an SDK follows its redirect first and repeats the request on the other node.
+    pub fn list_rejection(&self, conn: ConnKey, stream: u32, kind: Kind) -> Option<Effect> {
+        let reads_list = matches!(kind, Kind::ServiceQuery | Kind::SubscribeService);
+        let barrier = self.0.read_barrier.as_ref().filter(|_| reads_list)?;
+        let body = response::naming::typed_error(kind, 503, &barrier.check_lists(conn).err()?.text);
+        Some(Effect::Reply { conn, stream, body, delay_ms: REFUSED_DELAY_MS })
     }
 
     /// Keeps an authorized config query until it has passed the barrier. Returns the rejection if

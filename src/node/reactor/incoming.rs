@@ -163,14 +163,15 @@ impl Incoming<'_> {
             }
         }
         let limited = Point::of(kind).map(|point| self.limits.check(point, || self.now.unix_ms));
-        let rejection = limited.and_then(Result::err).map(|over| {
+        if let Some(Err(over)) = limited {
             let text = format!("Tps Flow restricted:{over}");
-            response::naming::typed_error(kind, Code::OverThreshold.number(), &text)
-        });
-        if let Some(body) = rejection.or_else(|| self.held.list_rejection(kind)) {
+            let body = response::naming::typed_error(kind, Code::OverThreshold.number(), &text);
             let delay_ms = REFUSED_DELAY_MS;
             self.effects.push(Effect::Reply { conn: self.conn, stream, body, delay_ms });
             return;
+        }
+        if let Some(rejection) = self.held.list_rejection(self.conn, stream, kind) {
+            return self.effects.push(rejection);
         }
         match unary {
             unary::Unary::MustProve(credentials) => {

@@ -11,8 +11,10 @@ use crate::telemetry::health::{Impairment, Readiness};
 use crate::telemetry::metrics;
 use nacre_runtime::executor;
 use nacre_shards::durable::question::{StateQuery, StateReply};
+use nacre_shards::key::ConnKey;
 use nacre_shards::message::answer::{Answer, Refused};
 use nacre_shards::message::call::Call;
+use nacre_shards::message::reset::{Reset, Which};
 use nacre_storage::raft::runtime::{OnceSender, once};
 use std::cell::{Cell, RefCell};
 use std::fmt;
@@ -91,12 +93,19 @@ impl ReadBarrier {
         self.0.is_linearizable || self.0.readiness.has(Impairment::Diverged)
     }
 
-    /// Instance lists have no barrier: they are served unless the node knows that they are wrong.
+    /// For a request for instances. If this node's lists are incomplete, redirects the client.
     ///
     /// # Errors
     /// See [`Readiness::check_lists`].
-    pub fn check_lists(&self) -> Result<(), Refused> {
-        self.0.readiness.check_lists()
+    pub fn check_lists(&self, conn: ConnKey) -> Result<(), Refused> {
+        self.0.readiness.check_lists().inspect_err(|_| {
+            let reset =
+                Reset { which: Which::These(vec![conn]), to: self.0.readiness.replacement() };
+            let call = Call::Reset { core: conn.home.0, reset: Box::new(reset) };
+            let shard_client = self.0.shard_client.clone();
+            // A busy core leaves the client to the next periodic redirect.
+            executor::spawn(async move { drop(shard_client.ask(call).await) }).detach();
+        })
     }
 
     /// Waits until the tables are current.

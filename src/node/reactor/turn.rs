@@ -139,7 +139,7 @@ impl Turn {
         self.core_state.codec.set_now(tick.now.tick_ms);
         if tick.stall_ms > 0 {
             self.core_state.metrics.inc(Counter::Stalls);
-            self.core_state.shard.stalled(tick.stall_ms);
+            self.core_state.shard.stalled(tick.now, tick.stall_ms);
         }
     }
 

@@ -1,7 +1,9 @@
 //! Liveness and readiness of this node, in the formats of Nacos' APIs.
 
+use arc_swap::ArcSwapOption;
 use nacre_runtime::executor::sleep;
 use nacre_shards::message::answer::Refused;
+use nacre_shards::message::reset::Place;
 use nacre_transport::http1::StatusCode;
 use nacre_transport::http1::reply::{self, Reply};
 use std::sync::Arc;
@@ -20,6 +22,8 @@ struct Flags {
     state: AtomicU8,
     /// One bit for each [`Impairment`].
     impairments: AtomicU8,
+    /// A node whose instance lists are complete, while this node's are not.
+    replacement: ArcSwapOption<Place>,
 }
 
 /// The values of [`Readiness`].
@@ -87,6 +91,17 @@ impl Readiness {
             }
             false => Ok(()),
         }
+    }
+
+    /// Sets [`Impairment::IncompleteView`] with the node that clients are sent to, or clears it.
+    pub fn set_replacement(&self, to: Option<Place>) {
+        let is_replaced = to.is_some();
+        self.0.replacement.store(to.map(Arc::new));
+        self.impair(Impairment::IncompleteView, is_replaced);
+    }
+
+    pub fn replacement(&self) -> Option<Place> {
+        self.0.replacement.load().as_deref().cloned()
     }
 
     /// Calls `shed` periodically while [`Self::check_lists`] fails. Never returns.

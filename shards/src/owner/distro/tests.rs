@@ -304,6 +304,36 @@ fn an_isolated_node_lists_a_silent_http_client_without_replicating_it() {
     assert_eq!(ports(&isolated, 1), [0; 0]);
 }
 
+#[test]
+fn a_long_stall_does_not_revive_the_http_clients_that_the_quorum_has_removed() {
+    for (gap_ms, replicated) in [(19_999, vec![80, 81]), (20_000, vec![81])] {
+        let (mut stalled, mut quorum) = (node(), node());
+        register_over_http(&mut stalled, 80, Route::ROAMING);
+        register_over_http(&mut stalled, 81, Route::DIRECT);
+        stalled.stalled(now(gap_ms), gap_ms);
+        take(&mut quorum, changes(&mut stalled));
+        assert_eq!(HashSet::<i32>::from_iter(ports(&quorum, 1)), HashSet::from_iter(replicated));
+        assert_eq!(ports(&stalled, 1).len(), 2);
+    }
+}
+
+#[test]
+fn a_stall_restarts_the_period_before_a_cleanup() {
+    let mut leader = node();
+    reply(&mut leader, Request::Reachability(Reachability::default()));
+    leader.stalled(now(9_000), 2_000);
+    assert_eq!(leader.log.cleanup_since_ms, Some(9_000));
+}
+
+#[test]
+fn a_starting_node_raises_its_services_to_a_revision_from_a_wrong_clock() {
+    let mut starting = node();
+    publish(&mut starting, 1, 1, 80);
+    let revision = now(8 * 3_600_000).unix_ms;
+    starting.take_items(now(0), PEER, &vec![(0, item::shown(revision).into())]);
+    assert!(starting.service(&service(1)).is_some_and(|service| service.revision > revision));
+}
+
 /// The items of all pages of a snapshot or of the unsaved changes.
 fn saved(owner: &mut OwnerState, request: impl Fn(u32) -> Request) -> Items {
     let (mut all, mut next) = (Items::new(), Some(0));

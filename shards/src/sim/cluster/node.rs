@@ -263,7 +263,7 @@ impl Node {
         let (mut effects, mut outside) = (Effects::default(), Vec::new());
         let gap_ms = std::mem::take(&mut self.servers[at].gap_ms);
         if gap_ms > 1_000 {
-            self.servers[at].shard.stalled(gap_ms);
+            self.servers[at].shard.stalled(now, gap_ms);
         }
         for _ in 0..TURN_INPUTS {
             let server = &mut self.servers[at];
