@@ -10,7 +10,7 @@ use super::{Digests, Item};
 use crate::key::{Core, Peer, SLOTS};
 use crate::limits::FEED_BYTES_MAX;
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// `W` identifies a task that waits for the next message of its link.
 #[derive(Debug)]
@@ -18,7 +18,7 @@ pub struct CoreLinks<W> {
     core: Core,
     outgoing: BTreeMap<u32, Outgoing<W>>,
     /// By connection.
-    incoming: BTreeMap<u64, (Peer, SlotRange)>,
+    incoming: BTreeMap<u64, Incoming>,
     /// A later report replaces an earlier one, so there is at most one for each link.
     reports: BTreeMap<ReportKey, LinkReport>,
     /// Tasks whose link was closed while they waited.
@@ -36,6 +36,15 @@ pub struct CoreLinks<W> {
 enum ReportKey {
     Outgoing(u32),
     Incoming(Peer, SlotRange),
+}
+
+#[derive(Debug)]
+struct Incoming {
+    peer: Peer,
+    slots: SlotRange,
+    /// The slots that have arrived whole on this link. One that still differs has a publication
+    /// that this node rejects, as when two other nodes have the same HTTP client.
+    repaired: BTreeSet<u16>,
 }
 
 #[derive(Debug)]
@@ -196,30 +205,39 @@ impl<W> CoreLinks<W> {
 
     /// Admits a connection in place of the peer's earlier ones for these slots.
     pub fn admit(&mut self, peer: Peer, connection: u64, slots: SlotRange) {
-        self.incoming.retain(|_, (other, range)| *other != peer || !range.overlaps(slots));
-        self.incoming.insert(connection, (peer, slots));
+        self.incoming.retain(|_, link| link.peer != peer || !link.slots.overlaps(slots));
+        self.incoming.insert(connection, Incoming { peer, slots, repaired: BTreeSet::new() });
     }
 
     pub fn revoke(&mut self, peer: Peer) {
-        self.incoming.retain(|_, (other, _)| *other != peer);
+        self.incoming.retain(|_, link| link.peer != peer);
     }
 
     /// The sender and the slots of a connection whose messages may be applied.
     pub fn admitted(&self, connection: u64) -> Option<(Peer, SlotRange)> {
-        self.incoming.get(&connection).copied()
+        self.incoming.get(&connection).map(|link| (link.peer, link.slots))
     }
 
-    /// Reports which slots differ from the digests that arrived on a connection.
-    pub fn verified(&mut self, connection: u64, differ: Vec<u16>) {
-        if let Some((peer, slots)) = self.admitted(connection) {
+    /// Notes the items that have arrived on a connection.
+    pub fn received(&mut self, connection: u64, items: &Items) {
+        if let Some(link) = self.incoming.get_mut(&connection) {
+            let heads = items.iter().filter(|(_, item)| item::is_whole(item));
+            link.repaired.extend(heads.map(|(slot, _)| *slot));
+        }
+    }
+
+    /// Reports the slots that differ from the digests of a connection, and have yet to arrive.
+    pub fn verified(&mut self, connection: u64, mut differ: Vec<u16>) {
+        if let Some(link) = self.incoming.get(&connection) {
+            differ.retain(|slot| !link.repaired.contains(slot));
             let report = LinkReport::Verified { connection, differ };
-            self.reports.insert(ReportKey::Incoming(peer, slots), report);
+            self.reports.insert(ReportKey::Incoming(link.peer, link.slots), report);
         }
     }
 
     /// Removes an incoming link.
     pub fn end(&mut self, connection: u64) {
-        if let Some((peer, slots)) = self.incoming.remove(&connection) {
+        if let Some(Incoming { peer, slots, .. }) = self.incoming.remove(&connection) {
             self.reports.insert(ReportKey::Incoming(peer, slots), LinkReport::Ended { connection });
         }
     }

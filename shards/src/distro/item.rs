@@ -152,6 +152,11 @@ pub fn whole(items: u32) -> Vec<u8> {
     writer.finish()
 }
 
+/// Whether [`whole`] has made this item.
+pub fn is_whole(item: &[u8]) -> bool {
+    item.first() == Some(&WHOLE)
+}
+
 /// Encodes the highest revision that was shown to clients.
 pub fn shown(revision: u64) -> Vec<u8> {
     let mut writer = Writer::with_capacity(10);

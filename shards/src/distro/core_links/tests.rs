@@ -93,3 +93,20 @@ fn only_the_latest_connection_of_a_peer_is_admitted() {
     links.revoke(Peer(1));
     assert_eq!(admitted(&links), [false, false, true, false]);
 }
+
+#[test]
+fn a_slot_that_has_arrived_whole_is_not_awaited_although_it_differs() {
+    let mut links = links();
+    let awaited = |links: &mut CoreLinks<u32>, connection| {
+        links.verified(connection, vec![0, 1]);
+        let Some(LinkReport::Verified { differ, .. }) = links.take_reports().pop() else {
+            panic!("a report")
+        };
+        differ
+    };
+    links.admit(Peer(1), 7, LOW);
+    links.received(7, &vec![change(0, 1), (1, item::whole(0).into())]);
+    assert_eq!(awaited(&mut links, 7), [0]);
+    links.admit(Peer(1), 8, LOW);
+    assert_eq!(awaited(&mut links, 8), [0, 1]);
+}

@@ -59,8 +59,9 @@ impl OwnerState {
             return None;
         }
         self.take_items(now, peer, &items);
-        let Some(digests) = digests else { return Some(Differences::default().encode()) };
         let distro = self.distro.as_mut()?;
+        distro.links.received(connection, &items);
+        let Some(digests) = digests else { return Some(Differences::default().encode()) };
         let differ = distro.differ(peer, &digests);
         distro.links.verified(connection, differ.clone());
         Some(Differences { has_compared: true, slots: differ }.encode())
