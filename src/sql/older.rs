@@ -360,7 +360,9 @@ mod tests {
                 assert_eq!(count(&text) + unsent.len(), count(statement), "{text}");
                 for later in tables().lacks() {
                     let is_it = text.contains(&format!(" {} ", later.table));
-                    let named = !later.column.is_empty() && text.contains(later.column);
+                    let is_constant = text.contains(&format!("'' AS {}", later.column));
+                    let named =
+                        !later.column.is_empty() && text.contains(later.column) && !is_constant;
                     assert!(!is_it || !named, "{text} has {}", later.column);
                 }
             }

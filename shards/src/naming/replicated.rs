@@ -382,7 +382,7 @@ mod tests {
             let instance =
                 Instance { ip, port: 80, metadata, ephemeral: false, ..Instance::default() };
             let now = Now { tick_ms: 0, unix_ms: 0 };
-            let host = Host::new(&instance, &entry.key, &mut Ids::new(Core(0)), now);
+            let host = Host::new(&instance, &entry.key, &mut Ids::new(Core(0)), now).persistent();
             assert_eq!(entry.checked(&PersistentInstance::new(1, host)).checker, expected);
         }
     }
