@@ -150,7 +150,8 @@ pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Res
     // Fails before the first publish if the directory is read-only.
     workspace.save()?;
     let expected = if mode.wait { expected(session, &workspace.items)? } else { Vec::new() };
-    let result = upload::changes(session, &mut workspace, apply, &mut report);
+    let result = upload::changes(session, &mut workspace, apply, &mut report)
+        .and_then(|()| upload::confirm(session, &workspace));
     if result.is_ok() {
         upload::unchanged(session, &workspace, apply.force);
     }

@@ -61,4 +61,5 @@ fn wait_covers_all_nodes_and_requests_fail_over() {
     until("the status reports the lost quorum", || {
         cli.exits(1, "status").stdout.contains("No leader: 1 of 3 members are up")
     });
+    cli.fails(2, "config apply d", "failed to confirm the comparison");
 }

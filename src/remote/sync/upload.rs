@@ -109,6 +109,27 @@ fn write_single(session: &Session, item: &Item, comment: Option<&str>) -> Result
     api::publish(session, &item.key, content, &metadata, item.versions.server.as_deref(), comment)
 }
 
+/// Without a write, nothing has shown that the plan was made from the quorum's state, and not from
+/// that of an isolated node. So the unchanged configs are compared through the log.
+pub fn confirm(session: &Session, workspace: &Workspace) -> Result<(), Error> {
+    let Workspace { items, unsupported, .. } = workspace;
+    if unsupported.is_some() || items.iter().any(|item| item.action.is_write()) {
+        return Ok(());
+    }
+    let unchanged = items.iter().filter(|item| item.action == Action::Unchanged);
+    let encoded: Vec<_> = unchanged.map(|item| batch::encode(item, "keep", None)).collect();
+    for encoded in batch::split(&encoded) {
+        match batch::send(session, "", encoded, false) {
+            Err(error @ Error::Denied(_)) => {
+                note(&format!("warning: no quorum has confirmed the comparison: {error}"));
+                break;
+            }
+            result => result.map_err(|error| error.during("failed to confirm the comparison"))?,
+        }
+    }
+    Ok(())
+}
+
 /// Records the configs that already equal their files, and claims those without an owner, or all
 /// with `force`. Also removes the baselines of configs that are gone from both sides.
 ///
