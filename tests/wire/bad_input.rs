@@ -208,7 +208,8 @@ fn passes(row: &Route, method: &str, wrong: Wrong) -> bool {
             method == "GET" && !reads_numbers && !is_paged(row.path)
         }
         // All parameters have defaults, and any name may be searched for.
-        _ if ends(&["/namespace/check", "/namespace/exist"]) => true,
+        _ if ends(&["/namespace/check", "/namespace/exist", "/config/baselines"]) => true,
+        Wrong::Characters | Wrong::Long if ends(&["/instance/provenance"]) => true,
         Wrong::Characters | Wrong::Long if method == "GET" && row.path.contains("/auth") => true,
         _ => method == "GET" && is_search && !row.path.ends_with("/instance/list"),
     }
