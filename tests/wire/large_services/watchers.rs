@@ -1,7 +1,7 @@
 //! Typed watchers and HTTP readers of large bodies, under a memory limit.
 
 use super::streams::Streams;
-use crate::wire::memory::{MB, TWO_SHARDS, limited_server, publish};
+use crate::wire::memory::{MB, limited_server, publish};
 use crate::wire::support::*;
 use nacre_client::instance;
 use nacre_proto::typed::config::{Key, WatchConfigRequest, WatchConfigResponse};
@@ -74,7 +74,8 @@ fn the_watchers_of_one_connection_take_turns() {
 /// Each filter has its own message, and together they exceed the limit.
 #[test]
 fn subscribers_with_different_filters_wait_for_memory() {
-    let server = Server::start_with(&["-D", "nacre.memory.limit=64MiB", "-D", TWO_SHARDS]);
+    // At this limit, a list that another core is encoding can exceed the headroom for backlogs.
+    let server = Server::start_with(&["-D", "nacre.memory.limit=64MiB", "-D", "nacre.shards=1"]);
     let (provider, padding) = (client(&server), "x".repeat(900));
     let batch: Vec<_> =
         (1..=1_000).map(|port| instance("10.0.0.1", port, &[("p", &padding)])).collect();
