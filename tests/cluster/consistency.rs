@@ -4,6 +4,7 @@ use crate::cluster::upgrade::{await_supported_version, cluster_version};
 use bytes::Bytes;
 use nacre_node::cluster::hello::VERSION;
 use nacre_shards::durable::Table;
+use nacre_shards::durable::version::SUPPORTED;
 use nacre_storage::raft::encoding::{Stored, pack};
 use nacre_storage::raft::store::redb_file::Identity;
 use nacre_storage::raft::store::{LogFile, Shared, StateFile};
@@ -74,9 +75,9 @@ fn the_version_rises_only_when_every_member_is_up_and_agrees() {
     });
     until("the version stays", || nodes.nodes[..2].iter().all(|node| has_version(node, 1)));
     nodes.nodes[2].start_again();
-    until("the version rises", || nodes.nodes.iter().all(|node| has_version(node, 3)));
+    until("the version rises", || nodes.nodes.iter().all(|node| has_version(node, SUPPORTED)));
     let (text, _) = status(&nodes.nodes[0]);
-    assert!(text.contains("3 (this node supports 3)"), "{text}");
+    assert!(text.contains(&format!("{SUPPORTED} (this node supports {SUPPORTED})")), "{text}");
 }
 
 #[test]

@@ -175,10 +175,12 @@ fn links_that_cannot_connect_are_reported_until_they_return() {
     assert_eq!(status.code, Some(1));
     let alert = status.json["alerts"]["links-down"].as_str().unwrap();
     assert!(alert.ends_with(&format!("members: {}", bed[0].address())), "{alert}");
-    assert!(lists(&reader, &["10.0.0.1"]));
+    // The node may be unready by now, and then rejects the queries of SDKs.
+    assert_eq!(bed[1].endpoint().instances(&service(0).name), Ok(1));
 
     provide(&provider, "10.0.0.2");
     bed.network.heal();
     bed.wait_healthy(&[0, 1, 2]);
+    wait_until("readiness", || bed[1].endpoint().is_ready());
     wait_until("the missed change", || lists(&reader, &["10.0.0.2"]));
 }

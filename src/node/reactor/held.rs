@@ -108,7 +108,7 @@ impl HeldCalls {
     }
 
     /// The rejection of a request for instances, while this node's lists are incomplete. It is
-    /// delayed, so that an SDK follows its redirect first and repeats the request on the other node.
+    /// delayed, so that an SDK follows its redirect first and repeats the request there.
     pub fn list_rejection(&self, conn: ConnKey, stream: u32, kind: Kind) -> Option<Effect> {
         let reads_list = matches!(kind, Kind::ServiceQuery | Kind::SubscribeService);
         let barrier = self.0.read_barrier.as_ref().filter(|_| reads_list)?;
