@@ -75,7 +75,9 @@ fn the_version_rises_only_when_every_member_is_up_and_agrees() {
     });
     until("the version stays", || nodes.nodes[..2].iter().all(|node| has_version(node, 1)));
     nodes.nodes[2].start_again();
-    until("the version rises", || nodes.nodes.iter().all(|node| has_version(node, SUPPORTED)));
+    until("the version rises", || {
+        nodes.nodes.iter().all(|node| has_version(node, SUPPORTED.into()))
+    });
     let (text, _) = status(&nodes.nodes[0]);
     assert!(text.contains(&format!("{SUPPORTED} (this node supports {SUPPORTED})")), "{text}");
 }
