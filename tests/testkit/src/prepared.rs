@@ -4,9 +4,9 @@ use crate::paths::repository;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-/// Limit of a tool in seconds, for `timeout`: each needs a few, a journey of the browser a minute,
-/// and minutes on a busy machine. Only one that hangs gets there.
-pub const TOOL_SECONDS_MAX: &str = "600";
+/// Limit of a tool in seconds, for `timeout`: each needs a few, and the browser's largest area ten
+/// minutes on a busy machine. Only one that hangs gets there.
+pub const TOOL_SECONDS_MAX: &str = "1200";
 
 /// Whether `tool` can run here; builds it if necessary. If something is not installed, prints that
 /// the test is skipped; in CI that is a failure.

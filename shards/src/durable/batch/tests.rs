@@ -92,7 +92,7 @@ fn one_failed_check_rejects_the_whole_batch() {
         (["absent", "1", "keep"], Code::ResourceConflict),
         (["b", "1", "too long"], Code::ContentTooLarge),
         (["d", "", "1"], Code::TenantQuotaReached),
-        (["c", "", "2"], Code::ParameterValidateError),
+        (["a", "1", "3"], Code::ParameterValidateError),
     ] {
         let command = batch("s", &[["a", "1", "2"], ["c", "", "1"], item]);
         let Err(Ok(Answer::Refused(predicted))) = admission::dry_run(state.tables(), &command)
