@@ -2,9 +2,9 @@
 
 use crate::context::{Caller, Parameters};
 use crate::{Action, Context, Error, Response, Result, Verb, settings};
-use nacre_api::http_api::Endpoint;
-use nacre_api::http_api::extension::{self, HttpRequest, Operation, Requirement};
-use nacre_api::http_api::route::{self as http, Label, Scope};
+use nacre_api::http_api::extension::{self, HttpRequest};
+use nacre_api::http_api::operation::{Operation, Requirement, Target};
+use nacre_api::http_api::route::{self as http, Scope};
 use nacre_transport::http1::form;
 use nacre_transport::http1::reply::Reply;
 use serde_json::Value;
@@ -40,6 +40,7 @@ pub struct Route {
     allows_anonymous: bool,
     is_ephemeral: bool,
     name_field: &'static str,
+    resource: Option<&'static str>,
     parameters: &'static str,
     body_bytes_max: usize,
     handler: Handler<Response>,
@@ -61,6 +62,7 @@ impl Route {
             allows_anonymous: false,
             is_ephemeral: false,
             name_field: "",
+            resource: None,
             parameters: "",
             body_bytes_max: extension::FORM_BYTES_MAX,
             handler: boxed(handler),
@@ -119,7 +121,7 @@ impl Route {
 
     /// Requires the permission for a fixed resource name.
     pub fn resource(self, name: String) -> Self {
-        Self { requirement: Requirement::Resource(name.leak()), ..self }
+        Self { resource: Some(name.leak()), ..self }
     }
 
     /// Its effect is not replicated by Raft, so it needs no quorum.
@@ -164,7 +166,7 @@ impl Route {
         Ok(Context::new(backend, (caller, input.source), self.action, parameters))
     }
 
-    fn row(&'static self, surface: Surface) -> http::Route {
+    fn operation(&'static self, surface: Surface) -> Operation {
         let (prefix, scope) = match surface {
             Surface::Client => ("/v3/client/ai", Scope::Open),
             Surface::Admin => ("/v3/admin/ai", Scope::Admin),
@@ -175,22 +177,17 @@ impl Route {
             Action::Read => http::Action::Read,
             Action::Write => http::Action::Write,
         };
-        let operation = Operation {
-            requirement: self.requirement,
-            allows_anonymous: self.allows_anonymous,
-            scope,
-            name_field: self.name_field,
-            parameters: self.parameters,
-            body_bytes_max: self.body_bytes_max,
-            handler: Box::new(move |request| Box::pin(self.serve(surface, self.context(request)))),
-        };
-        http::Route {
-            verb: self.verb,
-            path: format!("{prefix}{}", self.path).leak(),
-            label: Label::None,
-            access: Some((action, scope)),
-            endpoint: Endpoint::Ai(Box::leak(Box::new(operation))),
-        }
+        let path = format!("{prefix}{}", self.path).leak();
+        let handler = extension::handler(self.requirement, scope, move |request| {
+            Box::pin(self.serve(surface, self.context(request)))
+        });
+        Operation::new(handler)
+            .anonymous(self.allows_anonymous)
+            .requires(self.requirement)
+            .target(self.resource.map_or(Target::Ai(self.name_field), Target::Named))
+            .body_limit(self.body_bytes_max)
+            .takes(vec![self.parameters, "namespaceId"].leak())
+            .route(self.verb, path, Some((action, scope)))
     }
 }
 
@@ -220,7 +217,7 @@ pub fn rows(routes: Vec<Route>) -> (Vec<http::Route>, Vec<http::Route>) {
     for route in routes {
         for &surface in route.surfaces {
             let table = if surface == Surface::Registry { &mut registry_rows } else { &mut rows };
-            table.push(route.row(surface));
+            table.extend(Box::leak(Box::new(route.operation(surface))).routes());
         }
     }
     (rows, registry_rows)

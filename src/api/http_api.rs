@@ -5,6 +5,7 @@
 //! services and instances are in `nacre_shards`, not here.
 
 mod address;
+mod admission;
 mod audit;
 mod catalog;
 mod client;
@@ -18,7 +19,6 @@ mod domains;
 mod encoding;
 pub mod extension;
 mod facts;
-mod function_mode;
 mod histograms;
 mod identity;
 mod input;
@@ -27,10 +27,10 @@ mod loader;
 mod memory;
 mod namespace;
 mod node;
+pub mod operation;
 mod operator;
 pub mod ops;
 mod plugin;
-mod points;
 mod provenance;
 mod request;
 mod response;
@@ -47,6 +47,7 @@ use crate::console::{self, Browser};
 use bytes::Bytes;
 pub use config::archive;
 pub use console_api::Kept;
+use consul::Handler as ConsulHandler;
 use extension::number_of;
 pub use extension::rows;
 pub use facts::{Facts, Ports, Switches};
@@ -61,7 +62,7 @@ use nacre_node::reactor::core_query::CoreQuery;
 use nacre_node::reactor::read_barrier::ReadBarrier;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::counter::Counter;
-use nacre_node::telemetry::health::{Probe, Shape};
+use nacre_node::telemetry::histogram::Series;
 use nacre_node::telemetry::metrics;
 use nacre_proto::code::Code;
 use nacre_runtime::clock::Epoch;
@@ -69,7 +70,6 @@ use nacre_shards::auth::{Action, Resource};
 use nacre_shards::config::function_mode::FunctionMode;
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::answer::Answer as Decision;
-use nacre_shards::durable::naming::Mode;
 use nacre_shards::key::Core;
 use nacre_shards::limits::REFUSED_DELAY_MS;
 use nacre_shards::message::answer::{Answer, Reason, Refused};
@@ -80,6 +80,7 @@ use nacre_transport::http1::body::{self, BodyRefusal, Room};
 use nacre_transport::http1::reply::{self, Reply};
 use nacre_transport::http1::server::Server;
 use nacre_transport::http1::{Ends, Incoming, Method, Request, StatusCode, header, limits, pause};
+use operation::{BoxedHandler, Handler, Inline, Operation};
 use request::{FORWARDED, decodable_encodings, parameters, source, text_of};
 use route::{Found, Label, Route, Routes};
 use std::io;
@@ -96,120 +97,11 @@ const FORM_BYTES_MAX: usize = 2 * 1024 * 1024;
 /// form-encoded, and the other parameters.
 const CONTENT_BYTES_MAX: usize = 33 * 1024 * 1024;
 
-/// Bytes of a long poll's body: 10,000 config names of typical length, form-encoded.
-const POLL_BYTES_MAX: usize = 8 * 1024 * 1024;
-
 /// Seconds that the response to a long poll may take after the poll's own timeout.
 const POLL_SECONDS_BEYOND: u16 = 10;
 
 /// Delay of refusals after which some clients would retry at once.
 const REFUSED_DELAY: Duration = Duration::from_millis(REFUSED_DELAY_MS as u64);
-
-/// The operation that a route leads to.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Endpoint {
-    Health(Probe, Shape),
-    Actuator,
-    State,
-    /// Like `State`, without an envelope.
-    BareState,
-    Metrics,
-    /// Servers of the default product: this node, unless a list was set.
-    ServerList,
-    /// Servers of a product.
-    ProductList,
-    /// The same, for administrators of the list.
-    ProductServers,
-    ProductPut,
-    ProductTake,
-    /// Instances as Prometheus discovers them.
-    Targets(targets::Whose),
-    NamingHealth,
-    NamingMetrics,
-    InstanceRegister,
-    InstanceDeregister,
-    InstanceUpdate,
-    InstancePatch,
-    InstanceDetail,
-    InstanceList,
-    InstanceBeat,
-    /// v3: changes metadata if given; absent weight and enabled are set to their defaults.
-    InstancePartial,
-    /// Overrides, and the revision of a persistent registration.
-    InstanceProvenance,
-    /// Adds metadata keys to many instances, or removes them.
-    MetadataAdd,
-    MetadataRemove,
-    InstanceHealth,
-    HealthCheckers,
-    ClusterUpdate,
-    /// v3 client: register, or send a heartbeat without instance data.
-    InstanceClient,
-    /// v3 client: the hosts only.
-    HostList,
-    /// v3 administrator: includes disabled instances.
-    AllHosts,
-    ServiceCreate,
-    ServiceUpdate,
-    ServiceDelete,
-    ServiceDetail,
-    ServiceList,
-    CatalogServices,
-    CatalogService,
-    CatalogInstances,
-    /// v3's console: one page of a service's instances.
-    InstancePage,
-    SelectorTypes,
-    /// All service names, by namespace.
-    ServiceNames,
-    /// The same for nacos-coredns-plugin, and what it asks about each.
-    DomainNames,
-    DomainInstances,
-    Subscribers,
-    /// Which subscribers have the newest state.
-    Delivery,
-    /// All instances of a service with their health.
-    InstanceStatuses,
-    Client(client::Op),
-    Namespace(namespace::Op),
-    Config(config::Op),
-    ConsoleApi(console_api::Op),
-    Cluster(cluster::Op),
-    Loader(loader::Op),
-    Ops(ops::Op),
-    Plugin(plugin::Op),
-    Switches,
-    SetSwitch,
-    Login,
-    SignOn(single_sign_on::Op),
-    FirstAdministrator,
-    Users,
-    UserList,
-    UserSearch,
-    Roles,
-    RoleList,
-    RoleSearch,
-    Permissions,
-    PermissionList,
-    /// The OpenAPI document.
-    OpenApi,
-    /// A route of the AI registry.
-    Ai(&'static extension::Operation),
-    /// Not supported: a Nacos module that is off, or a path of another process.
-    Off(&'static str),
-}
-
-impl Endpoint {
-    /// Maximum size of a request body.
-    fn body_bytes_max(self) -> usize {
-        match self {
-            Endpoint::Config(op) if op.has_content() => CONTENT_BYTES_MAX,
-            Endpoint::Config(config::Op::Poll) => POLL_BYTES_MAX,
-            Endpoint::Ai(operation) => operation.body_bytes_max,
-            _ => FORM_BYTES_MAX,
-        }
-    }
-}
 
 /// The HTTP API of one core; cheap to clone.
 #[derive(Debug, Clone)]
@@ -320,9 +212,9 @@ impl Api {
         let (mut number, mut series) = (usize::MAX, None);
         let reply = match self.routes.find(&head.method, path) {
             Found::Route(route) => {
-                (number, series) = (number_of(route), histograms::series(route));
-                let reply = match function_mode::disabled_module(self.function_mode(), route) {
-                    Some(module) => Box::pin(function_mode::reject(route, module)).await,
+                (number, series) = (number_of(route), route.operation.histogram.map(Series::Http));
+                let reply = match admission::disabled_module(self.function_mode(), route) {
+                    Some(module) => Box::pin(admission::reject(route, module)).await,
                     None => self.serve(route, ends, &head, body).await,
                 };
                 memory::within_budget(reply, &head.method, route)
@@ -388,11 +280,11 @@ impl Api {
         if let Some(gone) = self.switched_off(route, head.uri.path()) {
             return gone;
         }
-        if let Some(limited) = points::limited(self, route.endpoint).await {
+        if let Some(limited) = admission::limited(self, route).await {
             return limited;
         }
         let version = route.version();
-        let bytes_max = route.endpoint.body_bytes_max();
+        let bytes_max = route.operation.body_bytes_max;
         let kept = match body::read_within(incoming, bytes_max, &self.room).await {
             Ok(kept) => kept,
             Err(refusal) => return response::refused(&of_body(refusal, bytes_max), version),
@@ -434,8 +326,7 @@ impl Api {
         let audited = audit::request(self, (route, &input), ends.peer.ip(), allowed.err());
         if let Err(denial) = allowed {
             audited.inspect(|audited| audited.finish(denial.status()));
-            let is_poll = matches!(route.endpoint, Endpoint::Config(config::Op::Poll));
-            if is_poll || denial.status() == 503 {
+            if route.operation.is_poll() || denial.status() == 503 {
                 // Some clients poll again at once (`http-api.md` 15.2).
                 pause(REFUSED_DELAY).await;
             }
@@ -453,7 +344,7 @@ impl Api {
         input: &Input<'_>,
         audited: Option<Rc<AuditRequest>>,
     ) -> Reply {
-        let reply = match scope(audited.clone(), pin!(self.call(route.endpoint, input))).await {
+        let reply = match scope(audited.clone(), pin!(self.call(route.operation, input))).await {
             Ok(reply) => reply,
             Err(refused) => {
                 if refused.reason == Reason::Busy {
@@ -479,88 +370,33 @@ impl Api {
         }
     }
 
-    /// Handles frequent endpoints directly. The others are boxed, so that their state does not
-    /// enlarge every request's future, which is moved, and kept for as long as a poll is held.
-    async fn call(&self, endpoint: Endpoint, input: &Input<'_>) -> Result<Reply, Refused> {
-        match endpoint {
-            Endpoint::InstanceList => instance::list(self, input).await,
-            Endpoint::HostList => instance::hosts(self, input).await,
-            Endpoint::InstanceBeat => instance::beat(self, input).await,
-            Endpoint::Config(op) => config::answer(self, op, input).await,
-            rarer => input.tenant().scope(Box::pin(self.call_rarer(rarer, input)).as_mut()).await,
+    async fn call(&self, operation: &Operation, input: &Input<'_>) -> Outcome {
+        match operation.handler {
+            Handler::Inline(Inline::InstanceList) => instance::list(self, input).await,
+            Handler::Inline(Inline::HostList) => instance::hosts(self, input).await,
+            Handler::Inline(Inline::Heartbeat) => instance::beat(self, input).await,
+            Handler::Inline(Inline::Config(read)) => config::read(self, read, input).await,
+            Handler::Boxed(handler) => self.call_boxed(operation, handler, input).await,
+            Handler::Unsupported(reason) => Err(off(reason)),
+            Handler::Consul(_) => Err(strange()),
         }
     }
 
-    /// The endpoints that `call` does not handle itself.
-    async fn call_rarer(&self, endpoint: Endpoint, input: &Input<'_>) -> Result<Reply, Refused> {
-        match endpoint {
-            Endpoint::Health(probe, shape) => Ok(node::health(&self.facts, probe, shape)),
-            Endpoint::State | Endpoint::BareState => Ok(node::state(self, endpoint)),
-            Endpoint::Metrics | Endpoint::Actuator => Ok(node::monitoring(self, endpoint, input)),
-            Endpoint::ServerList => address::own(self, input).await,
-            Endpoint::ProductList => address::list(self, input).await,
-            Endpoint::ProductServers => address::shown(self, input).await,
-            Endpoint::ProductPut => address::put(self, input).await,
-            Endpoint::ProductTake => address::take_away(self, input).await,
-            Endpoint::Targets(whose) => targets::list(self, whose, input).await,
-            Endpoint::NamingHealth => Ok(node::naming_health(&self.facts)),
-            Endpoint::NamingMetrics => node::naming_metrics(self, input).await,
-            Endpoint::InstanceRegister => instance::register(self, input).await,
-            Endpoint::InstanceDeregister => instance::deregister(self, input).await,
-            Endpoint::InstanceUpdate => instance::update(self, input).await,
-            Endpoint::InstancePatch => instance::patch(self, input).await,
-            Endpoint::InstanceDetail => instance::detail(self, input).await,
-            Endpoint::InstancePartial => instance::partial(self, input).await,
-            Endpoint::InstanceProvenance => provenance::read(self, input),
-            Endpoint::MetadataAdd => instance::change_many(self, input, Mode::Merge).await,
-            Endpoint::MetadataRemove => instance::change_many(self, input, Mode::Without).await,
-            Endpoint::InstanceHealth => instance::health(self, input).await,
-            Endpoint::HealthCheckers => Ok(service::checkers(input)),
-            Endpoint::ClusterUpdate => service::cluster(self, input).await,
-            Endpoint::InstanceClient => instance::client(self, input).await,
-            Endpoint::AllHosts => instance::all_hosts(self, input).await,
-            Endpoint::ServiceCreate => service::create(self, input).await,
-            Endpoint::ServiceUpdate => service::update(self, input).await,
-            Endpoint::ServiceDelete => service::delete(self, input).await,
-            Endpoint::ServiceDetail => service::detail(self, input).await,
-            Endpoint::ServiceList => service::list(self, input).await,
-            Endpoint::CatalogServices => catalog::services(self, input).await,
-            Endpoint::CatalogService => catalog::service(self, input).await,
-            Endpoint::CatalogInstances => catalog::instances(self, input).await,
-            Endpoint::InstancePage => catalog::instance_page(self, input).await,
-            Endpoint::SelectorTypes => Ok(service::selector_types(input)),
-            Endpoint::ServiceNames => client::names(self, input).await,
-            Endpoint::DomainNames => domains::names(self, input).await,
-            Endpoint::DomainInstances => domains::instances(self, input).await,
-            Endpoint::Subscribers => client::subscribers(self, input).await,
-            Endpoint::Delivery => delivery::of_service(self, input).await,
-            Endpoint::InstanceStatuses => client::statuses(self, input).await,
-            Endpoint::Client(op) => client::answer(self, op, input).await,
-            Endpoint::Namespace(op) => namespace::answer(self, op, input).await,
-            Endpoint::ConsoleApi(op) => console_api::answer(self, op, input).await,
-            Endpoint::Cluster(op) => cluster::answer(self, op, input),
-            Endpoint::Loader(op) => loader::answer(self, op, input).await,
-            Endpoint::Ops(op) => ops::answer(self, op, input).await,
-            Endpoint::Plugin(op) => plugin::answer(self, op, input).await,
-            Endpoint::Switches => operator::switches(self, input),
-            Endpoint::SetSwitch => operator::set_switch(self, input).await,
-            Endpoint::Login => identity::login(self, input).await,
-            Endpoint::SignOn(op) => single_sign_on::answer(self, op, input).await,
-            Endpoint::FirstAdministrator => identity::first_administrator(self, input).await,
-            Endpoint::Users => identity::users(self, input).await,
-            Endpoint::UserList => identity::user_list(self, input),
-            Endpoint::UserSearch => identity::user_search(self, input),
-            Endpoint::Roles => identity::roles(self, input).await,
-            Endpoint::RoleList => identity::role_list(self, input),
-            Endpoint::RoleSearch => identity::role_search(self, input),
-            Endpoint::Permissions => identity::permissions(self, input).await,
-            Endpoint::PermissionList => identity::permission_list(self, input),
-            Endpoint::OpenApi => Ok(describe::answer(self)),
-            Endpoint::Ai(operation) => Ok(extension::call(self, operation, input).await),
-            Endpoint::Off(why) => Err(off(why)),
-            Endpoint::InstanceList | Endpoint::HostList | Endpoint::InstanceBeat => Err(strange()),
-            Endpoint::Config(_) => Err(strange()),
+    async fn call_boxed(
+        &self,
+        operation: &Operation,
+        handler: &BoxedHandler,
+        input: &Input<'_>,
+    ) -> Outcome {
+        if let Some(barrier) = self.active_read_barrier().filter(|_| operation.reads_configs) {
+            Box::pin(barrier.wait()).await?;
         }
+        let _permit = operation.is_search.then(|| self.searches.enter()).transpose()?;
+        input.tenant().scope(pin!(handler(self, input))).await
+    }
+
+    fn active_read_barrier(&self) -> Option<&ReadBarrier> {
+        self.read_barrier.as_ref().filter(|barrier| barrier.is_active())
     }
 
     /// Sends a call to this core's shard, which forwards it to the owner if necessary.
@@ -629,7 +465,7 @@ impl Api {
     }
 
     fn switched_off(&self, route: &Route, path: &str) -> Option<Reply> {
-        if matches!(route.endpoint, Endpoint::Targets(_)) && !self.facts.discovery {
+        if !(route.operation.is_enabled)(&self.facts) {
             // As in Nacos when that module is not loaded.
             return Some(self.nothing_there(&Method::GET, path));
         }

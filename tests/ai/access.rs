@@ -2,8 +2,7 @@
 
 use crate::ai::lifecycle::Prompt;
 use crate::ai::support::*;
-use nacre_api::http_api::Endpoint;
-use nacre_api::http_api::extension::Requirement;
+use nacre_api::http_api::operation::{Requirement, Target};
 use nacre_api::http_api::route::{Action, Verb};
 use serde_json::{Value, json};
 
@@ -18,15 +17,15 @@ fn every_route_requires_its_permission() {
     let rows = nacre_ai::rows();
     assert!(rows.len() > 150, "{}", rows.len());
     for row in rows {
-        let Endpoint::Ai(operation) = row.endpoint else { panic!("{row:?}") };
+        let name_field = if let Target::Ai(field) = row.target { field } else { "" };
         let method = if row.verb == Verb::Any { "POST" } else { row.verb.allowed() };
         let method = method.trim_end_matches(", HEAD");
         let is_denied = |http: &Http| {
-            let fields = [("namespaceId", "matrix"), (operation.name_field, "name")];
+            let fields = [("namespaceId", "matrix"), (name_field, "name")];
             http.send(method, row.path, &fields).status == 403
         };
         assert!(is_denied(&node.anonymous(0)), "{method} {}", row.path);
-        if operation.requirement != Requirement::Authentication {
+        if row.operation.requirement != Requirement::Authentication {
             let writes = row.access.is_some_and(|(action, _)| action == Action::Write);
             assert!(is_denied(&stranger), "{method} {}", row.path);
             assert_eq!(

@@ -4,7 +4,7 @@ use crate::wire::support::*;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use nacre_api::http_api::route::{Label, Route};
-use nacre_api::http_api::{Endpoint, rows};
+use nacre_api::http_api::rows;
 use nacre_testkit::http::Response;
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::server::Server;
@@ -93,8 +93,8 @@ fn frames() -> Vec<(&'static str, Vec<u8>)> {
 
 /// Whether a body of [`LARGE_BYTES`] may be valid: configs can be that long.
 fn takes_content(row: &Route, method: &str) -> bool {
-    if let Endpoint::Ai(operation) = row.endpoint {
-        return operation.body_bytes_max >= LARGE_BYTES;
+    if row.path.contains("/ai/") {
+        return row.operation.body_bytes_max >= LARGE_BYTES;
     }
     let paths = [
         "/cs/configs",

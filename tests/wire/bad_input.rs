@@ -6,7 +6,7 @@
 
 use crate::wire::bad_heads::{Raw, walk_bodies};
 use crate::wire::support::*;
-use nacre_api::http_api::Endpoint;
+use nacre_api::http_api::operation::Handler;
 use nacre_api::http_api::route::{Label, Route, Verb, Version};
 use nacre_api::http_api::rows;
 use nacre_client::{Client, instance};
@@ -169,7 +169,7 @@ fn passes(row: &Route, method: &str, wrong: Wrong) -> bool {
         return true;
     }
     // AI lists have defaults for all parameters, and check the namespace and the page.
-    if matches!(row.endpoint, Endpoint::Ai(_)) {
+    if row.path.contains("/ai/") {
         let is_unpaged = ends(&["/capabilities", "/sources", "/resources/search"]);
         return method == "GET"
             && !matches!(wrong, Wrong::Characters | Wrong::Long)
@@ -370,7 +370,8 @@ fn walk_queries(server: &Server) -> (Vec<String>, usize) {
 
 /// What is wrong with an answer, if anything.
 fn judged(row: &Route, method: &str, wrong: Wrong, answer: &Response) -> Option<String> {
-    let is_off = matches!(row.endpoint, Endpoint::Off(_) | Endpoint::Ai(_)) && answer.status == 501;
+    let is_unsupported = matches!(row.operation.handler, Handler::Unsupported(_));
+    let is_off = (is_unsupported || row.path.contains("/ai/")) && answer.status == 501;
     let refused = (400..500).contains(&answer.status) || is_off;
     let fine = match refused {
         true if row.label == Label::Inner => answer.status == 410,

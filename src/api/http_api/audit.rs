@@ -1,10 +1,10 @@
 //! Audit records of HTTP requests that write.
 
-use super::config::Op;
 use super::input::Input;
+use super::operation::Effect;
 use super::request::{X_FORWARDED_FOR, X_REAL_IP};
 use super::route::{Action, Found, Route};
-use super::{Api, Endpoint, loader, rights};
+use super::{Api, rights};
 use http::request::Parts;
 use nacre_node::audit::{self, Request, Source};
 use nacre_shards::auth::Denial;
@@ -13,39 +13,11 @@ use nacre_transport::http1::header::HeaderMap;
 use std::net::IpAddr;
 use std::rc::Rc;
 
-/// What a request may change.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Effect {
-    Read,
-    /// Never submits a command.
-    Heartbeat,
-    /// May create its user.
-    Login,
-    /// A registration, which usually changes nothing durable.
-    MaybeDurable,
-    Durable,
-}
-
 fn effect(route: &Route, method: &Method) -> Effect {
-    use loader::Op::{ReloadClient, ReloadCurrent, SmartReload};
-    match route.endpoint {
-        Endpoint::InstanceBeat => Effect::Heartbeat,
-        Endpoint::InstanceRegister | Endpoint::InstanceDeregister | Endpoint::InstanceClient => {
-            Effect::MaybeDurable
-        }
-        Endpoint::Login | Endpoint::SignOn(_) => Effect::Login,
-        // The v2 routes use GET.
-        Endpoint::Loader(ReloadClient | ReloadCurrent | SmartReload) => Effect::Durable,
-        Endpoint::FirstAdministrator => Effect::Durable,
-        Endpoint::Config(Op::Poll | Op::Review) => Effect::Read,
-        _ if [Method::GET, Method::HEAD].contains(method)
-            || matches!(route.access, Some((Action::Read, _)))
-            || rights::is_free(route, method) =>
-        {
-            Effect::Read
-        }
-        _ => Effect::Durable,
-    }
+    let is_read = [Method::GET, Method::HEAD].contains(method)
+        || matches!(route.access, Some((Action::Read, _)))
+        || rights::is_free(route, method);
+    route.operation.effect.unwrap_or(if is_read { Effect::Read } else { Effect::Durable })
 }
 
 /// The audited request, after authorization. `None` if there is nothing to record.

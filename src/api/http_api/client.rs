@@ -10,6 +10,7 @@ mod service;
 pub(super) mod subscribers;
 
 use super::input::Input;
+use super::operation::prelude::*;
 use super::route::Version;
 use super::{Api, Outcome, Refused, response};
 use find::{Found, Parts};
@@ -24,42 +25,68 @@ pub(super) use service::{names, readable_services, statuses};
 use std::collections::BTreeSet;
 pub(super) use subscribers::subscribers;
 
-/// The operation of a route.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Op {
-    /// The ids of all clients.
-    List,
-    Detail,
-    /// The instances that a client publishes.
-    Published,
-    /// The services that a client subscribes to.
-    Subscribed,
-    /// The clients that publish a service.
-    Publishers,
-    /// The clients that subscribe to a service.
-    Subscribers,
-    /// The node that is responsible for a client.
-    Distro,
-}
-
 /// Rows in one response. These lists have no pages in Nacos; a longer one is refused, and the error
 /// names a command that returns it in pages.
 const LISTED_MAX: usize = 100_000;
 
-pub(super) async fn answer(api: &Api, op: Op, input: &Input<'_>) -> Outcome {
-    // These requests cost as much as searches and share their limit.
-    let _walking = api.searches.enter()?;
-    let shown = match op {
-        Op::List => list(api).await?,
-        Op::Detail => detail(api, input).await?,
-        Op::Published => published(api, input).await?,
-        Op::Subscribed => subscribed(api, input).await?,
-        Op::Publishers => service::publishers(api, input).await?,
-        Op::Subscribers => service::followers(api, input).await?,
-        Op::Distro => return distro(input),
-    };
-    Ok(response::result(shown.to_string().as_bytes()))
-}
+pub(super) static OPERATIONS: &[Operation] = &[
+    naming!(|api, _| list(api).await)
+        .target(Target::Path)
+        .exceeds_target()
+        .search()
+        .legacy(Get, "/v2/ns/client/list", Admin, READ)
+        .route(Get, "/v3/admin/ns/client/list", READ_ADMIN)
+        .with_resource("/v3/admin/ns/client"),
+    naming!(detail)
+        .target(Target::Path)
+        .exceeds_target()
+        .search()
+        .takes(&["clientId!"])
+        .legacy(Get, "/v2/ns/client", Admin, READ)
+        .route(Get, "/v3/admin/ns/client", READ_ADMIN)
+        .with_resource("/v3/admin/ns/client"),
+    naming!(published)
+        .target(Target::Path)
+        .exceeds_target()
+        .search()
+        .takes(&["clientId!"])
+        .legacy(Get, "/v2/ns/client/publish/list", Admin, READ)
+        .route(Get, "/v3/admin/ns/client/publish/list", READ_ADMIN)
+        .with_resource("/v3/admin/ns/client"),
+    naming!(subscribed)
+        .target(Target::Path)
+        .exceeds_target()
+        .search()
+        .takes(&["clientId!"])
+        .legacy(Get, "/v2/ns/client/subscribe/list", Admin, READ)
+        .route(Get, "/v3/admin/ns/client/subscribe/list", READ_ADMIN)
+        .with_resource("/v3/admin/ns/client"),
+    naming!(service::publishers)
+        .target(Target::Path)
+        .exceeds_target()
+        .search()
+        .takes(&[SERVICE, "ephemeral:b ip port:i"])
+        .legacy(Get, "/v2/ns/client/service/publisher/list", Admin, READ)
+        .route(Get, "/v3/admin/ns/client/service/publisher/list", READ_ADMIN)
+        .with_resource("/v3/admin/ns/client"),
+    naming!(service::followers)
+        .target(Target::Path)
+        .exceeds_target()
+        .search()
+        .takes(&[SERVICE, "ephemeral:b ip port:i"])
+        .legacy(Get, "/v2/ns/client/service/subscriber/list", Admin, READ)
+        .route(Get, "/v3/admin/ns/client/service/subscriber/list", READ_ADMIN)
+        .with_resource("/v3/admin/ns/client"),
+    naming!(|_, input| distro(input))
+        .on("naming/switches")
+        .exceeds_target()
+        .search()
+        .takes(&["ip! port!:i"])
+        .legacy(Get, "/v1/ns/operator/distro/client", Admin, FREE)
+        .legacy(Get, "/v1/ns/ops/distro/client", Admin, FREE)
+        .route(Get, "/v3/admin/ns/client/distro", READ_ADMIN)
+        .with_resource("/v3/admin/ns/client"),
+];
 
 /// Refuses a list that is longer than allowed.
 fn within(api: &Api, rows: usize) -> Result<(), Refused> {

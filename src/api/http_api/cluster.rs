@@ -1,6 +1,7 @@
 //! The nodes of the cluster (`http-api.md` 4.2, 5, 7.1, `cluster.md` 3).
 
 use super::input::Input;
+use super::operation::prelude::*;
 use super::route::Version;
 use super::{Api, Outcome, Refused, response};
 use nacre_node::telemetry::health::State;
@@ -25,40 +26,55 @@ const GROUPS: [&str; 4] = [
 /// Maximum number of members in a request: more than any cluster has.
 const MEMBERS_MAX: usize = 1_000;
 
-/// The operation of a route.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Op {
-    Own,
-    Health,
-    /// Members by address prefix and state.
-    List,
-    /// Addresses only.
-    Addresses,
-    /// Members as the documentation of 1.x has them.
-    Servers,
-    /// The leader, likewise.
-    Leader,
-    /// Reports the state of members.
-    Update,
-    /// Changes how members are looked up.
-    Lookup,
-    /// Removes a member; Nacos always refuses this.
-    Leave,
-}
-
-pub(super) fn answer(api: &Api, op: Op, input: &Input<'_>) -> Outcome {
-    Ok(match op {
-        Op::Own => enveloped(input, &own(api, input)),
-        Op::Health => enveloped(input, &state(api).into()),
-        Op::List => list(api, input)?,
-        Op::Addresses => enveloped(input, &addresses(api, input).into()),
-        Op::Servers => servers(api, input)?,
-        Op::Leader => leader(api, input),
-        Op::Update => update(input)?,
-        Op::Lookup => lookup(input)?,
-        Op::Leave => response::rest_failure(405, leaving(input)),
-    })
-}
+pub(super) static OPERATIONS: &[Operation] = &[
+    handler!(|api, input| enveloped(input, &own(api, input)))
+        .v1_format(Format::RestResult)
+        .legacy(Get, "/v1/core/cluster/self", Admin, READ)
+        .legacy(Get, "/v2/core/cluster/node/self", Admin, READ)
+        .route(Get, "/v3/admin/core/cluster/node/self", READ_ADMIN),
+    handler!(|api, input| enveloped(input, &state(api).into()))
+        .v1_format(Format::RestResult)
+        .legacy(Get, "/v1/core/cluster/health", Admin, READ)
+        .legacy(Get, "/v2/core/cluster/node/self/health", Admin, READ),
+    handler!(|api, input| list(api, input))
+        .v1_format(Format::RestResult)
+        .takes(&["23/address 23/state keyword"])
+        .route(Get, "/v3/console/core/cluster/nodes", READ_CONSOLE)
+        .with_resource("/v1/core/cluster")
+        .legacy(Get, "/v1/core/cluster/nodes", Console, READ)
+        .legacy(Get, "/v2/core/cluster/node/list", Admin, READ)
+        .route(Get, "/v3/admin/core/cluster/node/list", READ_ADMIN),
+    handler!(|_, input| update(input))
+        .takes(&["{}"])
+        .legacy(Put, "/v2/core/cluster/node/list", Admin, WRITE)
+        .route(Put, "/v3/admin/core/cluster/node/list", WRITE_ADMIN),
+    handler!(|api, input| enveloped(input, &addresses(api, input).into()))
+        .v1_format(Format::RestResult)
+        .legacy(Get, "/v1/core/cluster/simple/nodes", Admin, READ),
+    naming!(|api, input| servers(api, input))
+        .on("naming/switches")
+        .v1_format(Format::RestResult)
+        .takes(&["healthy:b"])
+        .legacy(Get, "/v1/ns/operator/servers", Admin, READ)
+        .legacy(Get, "/v1/ns/ops/servers", Admin, READ),
+    naming!(|api, input| leader(api, input)).v1_format(Format::RestResult).legacy(
+        Get,
+        "/v1/ns/raft/leader",
+        Admin,
+        READ,
+    ),
+    handler!(|_, input| lookup(input))
+        .v1_format(Format::RestResult)
+        .takes(&["type!"])
+        .legacy(Post, "/v1/core/cluster/switch/lookup", Admin, WRITE)
+        .legacy(Put, "/v2/core/cluster/lookup", Admin, WRITE)
+        .route(Put, "/v3/admin/core/cluster/lookup", WRITE_ADMIN),
+    handler!(|_, input| response::rest_failure(405, leaving(input)))
+        .v1_format(Format::RestResult)
+        .takes(&["addresses"])
+        .legacy(Post, "/v1/core/cluster/server/leave", Console, WRITE)
+        .legacy(Delete, "/v2/core/cluster/nodes", Admin, WRITE),
+];
 
 /// v1 uses `RestResult`.
 fn enveloped(input: &Input<'_>, data: &Value) -> Reply {

@@ -18,12 +18,14 @@ mod poll;
 mod read;
 mod reader;
 mod review;
+mod routes;
 mod search;
 mod shown;
 mod transfer;
 mod write;
 
 use super::input::{self, Input};
+use super::operation::{ConfigRead, IntoOutcome};
 use super::response;
 use super::route::{Label, Version};
 use super::{Api, Outcome, Refused};
@@ -41,85 +43,7 @@ use nacre_shards::validate;
 use nacre_transport::http1::StatusCode;
 use nacre_transport::http1::reply::{self, Reply};
 pub(super) use permits::Permits;
-
-/// The operation of a route.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Op {
-    /// v1 GET: the content, or another operation selected by a parameter.
-    Get,
-    /// v1 POST: publish, or another operation selected by a parameter.
-    Post,
-    /// v1 DELETE: remove, or another operation selected by a parameter.
-    Delete,
-    /// The content in an envelope.
-    Content,
-    /// v3 clients: the same data as the gRPC response.
-    ClientQuery,
-    /// All data of a formal config.
-    Detail,
-    Catalog,
-    Publish,
-    /// Changes description and tags only.
-    Metadata,
-    Remove,
-    RemoveIds,
-    /// Several conditional publishes and deletions, all or none.
-    Batch,
-    /// What each source last applied.
-    Baselines,
-    Beta,
-    StopBeta,
-    /// A named gray release.
-    Gray,
-    PublishGray,
-    RemoveGray,
-    /// One page; patterns match partially unless `search=accurate`.
-    List,
-    Export,
-    Import,
-    Clone,
-    Poll,
-    ConfigListeners,
-    ClientListeners,
-    /// Which listeners have the newest content.
-    Delivery,
-    /// Metrics reported by the clients at an address.
-    ClientMetrics,
-    /// v1: one page, or one row.
-    History,
-    HistoryList,
-    HistoryRow,
-    /// The state before and after one change.
-    HistoryDetail,
-    HistoryPrevious,
-    /// The latest changes of all configs of a namespace.
-    Recent,
-    /// What publishing a text would do.
-    Review,
-    /// Names and contents in all readable namespaces.
-    Find,
-    /// What differs between two namespaces.
-    Compare,
-    /// All configs of a namespace.
-    NamespaceConfigs,
-    Capacity,
-    SetCapacity,
-    /// Whether the store accepts writes.
-    Health,
-    /// Nacos reloads its cache from the database; here there is no separate cache, so nothing is
-    /// done.
-    LocalCache,
-}
-
-impl Op {
-    /// Whether the request body contains config contents.
-    pub fn has_content(self) -> bool {
-        matches!(
-            self,
-            Op::Post | Op::Publish | Op::PublishGray | Op::Import | Op::Review | Op::Batch
-        )
-    }
-}
+pub(super) use routes::OPERATIONS;
 
 /// Why a handler has no regular response.
 enum Fail {
@@ -142,135 +66,35 @@ impl From<JobError> for Fail {
 
 type Answered = Result<Reply, Fail>;
 
-/// Handles one request.
-pub(super) async fn answer(api: &Api, op: Op, input: &Input<'_>) -> Outcome {
-    match answered(api, op, input).await {
-        Ok(reply) => Ok(reply),
-        Err(Fail::Written(reply)) => Ok(*reply),
-        Err(Fail::Refused(refused)) => Err(worded(refused, input.version)),
+impl IntoOutcome for Answered {
+    fn into_outcome(self, version: Version) -> Outcome {
+        match self {
+            Ok(reply) => Ok(reply),
+            Err(Fail::Written(reply)) => Ok(*reply),
+            Err(Fail::Refused(refused)) => Err(worded(refused, version)),
+        }
     }
 }
 
-/// Whether the result depends on this node's copy of configs, their history or their quotas.
-/// Listeners are exempt: they are notified when the copy changes.
-fn reads_configs(op: Op) -> bool {
-    match op {
-        Op::Get
-        | Op::Content
-        | Op::ClientQuery
-        | Op::Detail
-        | Op::Catalog
-        | Op::Beta
-        | Op::Gray
-        | Op::RemoveGray
-        | Op::List
-        | Op::Export
-        | Op::Clone
-        | Op::Import
-        | Op::Metadata
-        | Op::RemoveIds
-        | Op::Batch
-        | Op::Baselines
-        | Op::History
-        | Op::HistoryList
-        | Op::HistoryRow
-        | Op::HistoryDetail
-        | Op::HistoryPrevious
-        | Op::Recent
-        | Op::Review
-        | Op::Find
-        | Op::Compare
-        | Op::NamespaceConfigs
-        | Op::Capacity => true,
-        Op::Post
-        | Op::Delete
-        | Op::Publish
-        | Op::Remove
-        | Op::StopBeta
-        | Op::PublishGray
-        | Op::SetCapacity
-        | Op::Poll
-        | Op::ConfigListeners
-        | Op::ClientListeners
-        | Op::Delivery
-        | Op::ClientMetrics
-        | Op::Health
-        | Op::LocalCache => false,
-    }
-}
-
-/// Handles frequent operations directly; the others are boxed, to keep the future small.
-async fn answered(api: &Api, op: Op, input: &Input<'_>) -> Answered {
-    let is_client_read = || match op {
-        Op::Get => !is_variant(input),
-        other => matches!(other, Op::ClientQuery | Op::Content | Op::Poll),
-    };
+/// Handles a client's read. Only the variants of v1 are boxed, to keep the future small.
+pub(super) async fn read(api: &Api, read: ConfigRead, input: &Input<'_>) -> Outcome {
+    let is_variant = read == ConfigRead::Get && is_variant(input);
     let readiness = &api.facts.readiness;
-    if readiness.get() == State::Impaired && readiness.has_stale_store() && is_client_read() {
+    if readiness.get() == State::Impaired && readiness.has_stale_store() && !is_variant {
         // HTTP clients do not check readiness, but they try the next server after a 503.
-        return Err(Refused::busy("this node is not ready; use another node").into());
+        return Err(Refused::busy("this node is not ready; use another node"));
     }
-    if let Some(barrier) = &api.read_barrier
-        && barrier.is_active()
-        && reads_configs(op)
-    {
-        Box::pin(barrier.wait()).await.map_err(Refused::from)?;
+    // Listeners are exempt: they are notified when this node's copy changes.
+    if let Some(barrier) = api.active_read_barrier().filter(|_| read != ConfigRead::Poll) {
+        Box::pin(barrier.wait()).await?;
     }
-    match op {
-        Op::Get if !is_variant(input) => read::content(api, input),
-        Op::ClientQuery => read::client_query(api, input),
-        Op::Poll => poll::poll(api, input).await,
-        rarer => input.tenant().scope(Box::pin(answered_rarer(api, rarer, input)).as_mut()).await,
-    }
-}
-
-async fn answered_rarer(api: &Api, op: Op, input: &Input<'_>) -> Answered {
-    match op {
-        Op::Get => get(api, input).await,
-        Op::Post => post(api, input).await,
-        Op::Delete => delete(api, input).await,
-        Op::Content => read::content(api, input),
-        Op::ClientQuery => read::client_query(api, input),
-        Op::Detail => gray::detail(api, input),
-        Op::Catalog => gray::catalog(api, input),
-        Op::Publish => write::publish(api, input).await,
-        Op::Metadata => write::metadata(api, input).await,
-        Op::Remove => write::remove(api, input).await,
-        Op::RemoveIds => search::remove_ids(api, input).await,
-        Op::Batch => batch::apply(api, input).await,
-        Op::Baselines => batch::baselines(api, input).await,
-        Op::Beta => gray::beta(api, input),
-        Op::StopBeta => gray::stop_beta(api, input).await,
-        Op::Gray => gray::query(api, input),
-        Op::PublishGray => gray::publish(api, input).await,
-        Op::RemoveGray => gray::remove(api, input).await,
-        Op::List => search::list(api, input, input.get("search") == Some("accurate")).await,
-        Op::Export => transfer::export(api, input, Form::New).await,
-        Op::Import => transfer::import(api, input).await,
-        Op::Clone => transfer::clone(api, input).await,
-        Op::Poll => poll::poll(api, input).await,
-        Op::ConfigListeners => listeners::of_config(api, input).await,
-        Op::ClientListeners => listeners::of_client(api, input).await,
-        Op::Delivery => listeners::delivery(api, input).await,
-        Op::ClientMetrics => metrics::of_clients(api, input).await,
-        Op::History => history::v1(api, input).await,
-        Op::HistoryList => history::list(api, input).await,
-        Op::HistoryRow => history::row(api, input).await,
-        Op::HistoryDetail => history::detail(api, input).await,
-        Op::HistoryPrevious => history::previous(api, input).await,
-        Op::Recent => history::recent(api, input).await,
-        Op::Review => review::review(api, input).await,
-        Op::Find => find::find(api, input).await,
-        Op::Compare => compare::compare(api, input).await,
-        Op::NamespaceConfigs => search::of_namespace(api, input).await,
-        Op::Capacity => capacity::show(api, input).await,
-        Op::SetCapacity => capacity::set(api, input).await,
-        Op::Health => Ok(reply::text(StatusCode::OK, "UP")),
-        Op::LocalCache => Ok(match input.version {
-            Version::V1 => reply::text(StatusCode::OK, "200"),
-            _ => response::result(b"\"Local cache updated from store successfully!\""),
-        }),
-    }
+    let answered = match read {
+        _ if is_variant => input.tenant().scope(Box::pin(get(api, input)).as_mut()).await,
+        ConfigRead::Get | ConfigRead::Content => read::content(api, input),
+        ConfigRead::Query => read::client_query(api, input),
+        ConfigRead::Poll => poll::poll(api, input).await,
+    };
+    answered.into_outcome(input.version)
 }
 
 /// Whether a v1 GET is for something other than the content.

@@ -10,6 +10,7 @@ mod locks;
 mod me;
 pub(super) mod nodes;
 mod polls;
+mod routes;
 mod rules;
 mod troubles;
 
@@ -24,64 +25,10 @@ use nacre_shards::durable::naming::Mode;
 use nacre_shards::message::call::Call;
 use nacre_shards::naming::host::Edit;
 use nodes::Question;
+pub(super) use routes::OPERATIONS;
 use serde_json::Value;
 use std::collections::BTreeSet;
 pub use troubles::Kept;
-
-/// The operation of a route.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Op {
-    /// Who asks, and what he may do.
-    Me,
-    /// Why this node rejects writes, and its alerts.
-    Alerts,
-    /// Why the instances of a service are healthy or not.
-    Health,
-    /// Connected clients, in pages.
-    Clients,
-    /// What one client publishes, subscribes to and listens to.
-    Client,
-    /// Services that need somebody.
-    Troubles,
-    /// Locks with their holders and waiters, in pages.
-    Locks,
-    /// The last hour of this node, for charts.
-    History,
-    /// Answered when a service has changed.
-    Changes,
-    /// Changes the state or weight of many instances of a service.
-    Instances,
-    /// Takes all instances of a client out, or puts them in again.
-    ClientState,
-    /// The rules for requests and connections, and changing them.
-    Rules,
-    SetRule,
-    EndRule,
-    SetConnections,
-    EndConnections,
-}
-
-pub(super) async fn answer(api: &Api, op: Op, input: &Input<'_>) -> Outcome {
-    let shown = match op {
-        Op::Me => me::of(api, input).await?,
-        Op::Alerts => alerts::of(api, input),
-        Op::Health => health::of_page(api, input).await?,
-        Op::Clients => clients::page(api, input).await?,
-        Op::Client => clients::one(api, input).await?,
-        Op::Troubles => troubles::of_namespace(api, input).await?,
-        Op::Locks => locks::page(api, input).await?,
-        Op::History => api.facts.metrics.history.to_json(),
-        Op::Changes => changes::of_service(api, input).await?,
-        Op::Instances => return instances(api, input).await,
-        Op::ClientState => clients::set_enabled(api, input).await?,
-        Op::Rules => rules::list(api).await?,
-        Op::SetRule => rules::set(api, input).await?,
-        Op::EndRule => rules::end(api, input).await?,
-        Op::SetConnections => rules::set_connections(api, input).await?,
-        Op::EndConnections => rules::end_connections(api).await?,
-    };
-    Ok(response::result(shown.to_string().as_bytes()))
-}
 
 /// Answers a question about this node.
 ///

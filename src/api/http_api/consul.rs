@@ -10,17 +10,18 @@ mod registration;
 mod request;
 mod store;
 
-use super::route::{Action, Label, Route, Scope, Verb, Version};
-use super::{Api, Endpoint, Outcome, REFUSED_DELAY};
-use super::{function_mode, memory, points, response};
+use super::operation::prelude::*;
+use super::operation::{self, Pending};
+use super::route::{Route, Verb, Version};
+use super::{Api, Outcome, REFUSED_DELAY, admission, memory, response};
 use http::request::Parts;
-use nacre_shards::config::function_mode::Module;
 use nacre_shards::health::policy::Policy;
 use nacre_shards::message::answer::Reason;
 use nacre_transport::http1::reply::{self, Reply};
 use nacre_transport::http1::{Ends, Incoming, Method, StatusCode, header, pause};
 pub use reaper::remove_dead_instances;
 use request::Request;
+use std::sync::LazyLock;
 
 /// The settings of the Consul API, if it is enabled.
 #[derive(Debug)]
@@ -31,39 +32,60 @@ pub struct Settings {
     pub probes: Policy,
 }
 
-#[derive(Debug, Clone, Copy)]
-enum Operation {
-    AgentSelf,
-    Register,
-    Deregister,
-    Service,
-    State,
+/// Handles an authenticated request.
+pub type Handler = for<'a> fn(Call<'a>) -> Pending<'a>;
+
+pub struct Call<'a> {
+    request: &'a Request<'a>,
+    settings: &'a Settings,
+    /// The path parameter, decoded; empty if the route has none.
+    parameter: &'a str,
+    body: Incoming,
 }
 
-/// `endpoint` is the Nacos operation whose rate limit applies.
-const fn route(verb: Verb, path: &'static str, endpoint: Endpoint) -> Route {
-    let action = if matches!(verb, Verb::Get) { Action::Read } else { Action::Write };
-    Route { verb, path, label: Label::None, access: Some((action, Scope::Open)), endpoint }
+/// An operation of the naming module, whose handler checks the permission for each service.
+macro_rules! consul {
+    (|$call:pat_param| $body:expr) => {
+        Operation::new(operation::Handler::Consul(|$call| Box::pin(async move { $body })))
+            .naming()
+            .authenticated()
+    };
 }
 
-static ROUTES: [(Operation, Route); 5] = {
-    use Endpoint::{InstanceDeregister, InstanceList, InstanceRegister, State};
-    use Verb::{Get, Put};
-    [
-        (Operation::AgentSelf, route(Get, "/v1/agent/self", State)),
-        (Operation::Register, route(Put, "/v1/agent/service/register", InstanceRegister)),
-        (
-            Operation::Deregister,
-            route(Put, "/v1/agent/service/deregister/{id}", InstanceDeregister),
-        ),
-        (Operation::Service, route(Get, "/v1/health/service/{name}", InstanceList)),
-        (Operation::State, route(Get, "/v1/health/state/any", InstanceList)),
-    ]
-};
+/// A sidecar calls these once, when it starts, so they wait for a starting node.
+const STARTUP_PATHS: [&str; 2] = ["/v1/agent/self", "/v1/agent/service/register"];
+
+static OPERATIONS: &[Operation] = &[
+    consul!(|_| Ok(reply::json(StatusCode::OK, "{}"))).route(Get, "/v1/agent/self", READ),
+    consul!(|call| store::register(call.request, call.settings, call.body).await.map(done))
+        .body_limit(store::BODY_BYTES_MAX)
+        .point(Point::NamingInstanceRegister)
+        .takes(&["{} dc"])
+        .route(Put, "/v1/agent/service/register", WRITE),
+    consul!(|call| store::deregister(call.request, call.parameter).await.map(done))
+        .point(Point::NamingInstanceDeregister)
+        .takes(&["dc"])
+        .route(Put, "/v1/agent/service/deregister/{id}", WRITE),
+    consul!(|call| query::service(call.request, call.parameter).await)
+        .point(Point::NamingServiceSubscribe)
+        .takes(&["dc passing:b filter index wait"])
+        .route(Get, "/v1/health/service/{name}", READ),
+    consul!(|call| query::state(call.request).await)
+        .point(Point::NamingServiceSubscribe)
+        .takes(&["dc filter index wait"])
+        .route(Get, "/v1/health/state/any", READ),
+];
+
+static ROUTES: LazyLock<Vec<Route>> =
+    LazyLock::new(|| OPERATIONS.iter().flat_map(Operation::routes).collect());
+
+fn done((): ()) -> Reply {
+    reply::text(StatusCode::OK, "")
+}
 
 /// The routes. In the metrics they are numbered after those of [`super::rows`].
 pub fn routes() -> impl Iterator<Item = &'static Route> {
-    ROUTES.iter().map(|(_, route)| route)
+    ROUTES.iter()
 }
 
 /// The index of a path's route, and its path parameter, not decoded.
@@ -91,7 +113,7 @@ pub(super) async fn serve(
         return reply::text(StatusCode::NOT_FOUND, text);
     };
     *number = super::rows().len() + index;
-    let (operation, route) = &ROUTES[index];
+    let route = &ROUTES[index];
     let methods: &[Method] =
         if route.verb == Verb::Get { &[Method::GET, Method::HEAD] } else { &[Method::PUT] };
     if !methods.contains(&head.method) {
@@ -100,14 +122,14 @@ pub(super) async fn serve(
         let reply = reply::text(StatusCode::METHOD_NOT_ALLOWED, text);
         return reply::and(reply, header::ALLOW, allowed);
     }
-    if !api.function_mode().serves(Module::Naming) {
-        return function_mode::reject(route, Module::Naming).await;
+    if let Some(module) = admission::disabled_module(api.function_mode(), route) {
+        return admission::reject(route, module).await;
     }
-    if let Some(limited) = points::limited(api, route.endpoint).await {
+    if let Some(limited) = admission::limited(api, route).await {
         return limited;
     }
     let mut request = Request::new(api, route, &ends, head);
-    let outcome = execute(&mut request, *operation, settings, (parameter, body)).await;
+    let outcome = execute(&mut request, route, settings, (parameter, body)).await;
     request.finish_audit(&outcome);
     match outcome {
         Ok(reply) => memory::within_budget(reply, &head.method, route),
@@ -123,19 +145,15 @@ pub(super) async fn serve(
 
 async fn execute(
     request: &mut Request<'_>,
-    operation: Operation,
+    route: &Route,
     settings: &Settings,
     (parameter, body): (&str, Incoming),
 ) -> Outcome {
     request.parse_query()?;
-    request.authenticate(matches!(operation, Operation::Register | Operation::AgentSelf)).await?;
+    request.authenticate(STARTUP_PATHS.contains(&route.path)).await?;
     let parameter = request::decode_segment(parameter)?;
-    let done = |()| reply::text(StatusCode::OK, "");
-    match operation {
-        Operation::AgentSelf => Ok(reply::json(StatusCode::OK, "{}")),
-        Operation::Register => store::register(request, settings, body).await.map(done),
-        Operation::Deregister => store::deregister(request, &parameter).await.map(done),
-        Operation::Service => query::service(request, &parameter).await,
-        Operation::State => query::state(request).await,
-    }
+    let operation::Handler::Consul(handler) = route.operation.handler else {
+        return Err(super::strange());
+    };
+    handler(Call { request, settings, parameter: &parameter, body }).await
 }

@@ -5,6 +5,7 @@ pub use super::encoding::{text, unmarked};
 pub use super::input::Input;
 pub use super::response::{failure, result};
 
+use super::operation::{BoxedHandler, Handler, Requirement};
 use super::route::{Route, Routes, Scope};
 use super::{Api, Facts, REFUSED_DELAY, Reply, rights, table};
 use nacre_auth::Authenticator;
@@ -13,7 +14,6 @@ use nacre_node::reactor::shard_client::ShardClient;
 use nacre_shards::config::rules::Rules;
 use nacre_shards::config::table::Tables;
 use nacre_transport::http1::{StatusCode, pause, reply};
-use std::fmt;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
@@ -29,49 +29,6 @@ struct Installed {
     rows: Vec<Route>,
     registry_rows: Vec<Route>,
 }
-
-/// What a route requires of its caller while authentication is on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Requirement {
-    /// The caller is always anonymous.
-    Nothing,
-    Authentication,
-    /// The permission for the named AI resource.
-    Permission,
-    /// The permission for a fixed resource.
-    Resource(&'static str),
-}
-
-pub type Handler =
-    Box<dyn Fn(HttpRequest<'_>) -> Pin<Box<dyn Future<Output = Reply>>> + Send + Sync>;
-
-/// The endpoint of an added route.
-pub struct Operation {
-    pub requirement: Requirement,
-    /// A request without credentials is exempt from the requirement.
-    pub allows_anonymous: bool,
-    pub scope: Scope,
-    /// The parameter that names the resource; empty if there is none.
-    pub name_field: &'static str,
-    /// In the notation of the OpenAPI generator.
-    pub parameters: &'static str,
-    pub body_bytes_max: usize,
-    pub handler: Handler,
-}
-
-impl fmt::Debug for Operation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Operation").field("requirement", &self.requirement).finish_non_exhaustive()
-    }
-}
-
-impl PartialEq for Operation {
-    fn eq(&self, other: &Self) -> bool {
-        std::ptr::eq(self, other)
-    }
-}
-
-impl Eq for Operation {}
 
 /// A request that has met the [`Requirement`] of its route.
 pub struct HttpRequest<'a> {
@@ -106,12 +63,12 @@ impl Backend {
 /// Adds routes to the main and console ports, and sets those of the registry port. Call it before
 /// the first [`Api`] is created. Only the first call has an effect.
 pub fn install(rows: Vec<Route>, registry_rows: Vec<Route>) {
-    INSTALLED.get_or_init(|| Installed { rows: [table::ROWS, &rows].concat(), registry_rows });
+    INSTALLED.get_or_init(|| Installed { rows: [&table::ROWS[..], &rows].concat(), registry_rows });
 }
 
 /// Every route of the main port, with the permission that it requires.
 pub fn rows() -> &'static [Route] {
-    INSTALLED.get().map_or(table::ROWS, |installed| &installed.rows)
+    INSTALLED.get().map_or(&table::ROWS[..], |installed| &installed.rows)
 }
 
 /// The index of a route in [`rows`]; `usize::MAX` for one of the registry port.
@@ -146,15 +103,25 @@ impl Api {
     }
 }
 
-pub(super) async fn call(api: &Api, operation: &Operation, input: &Input<'_>) -> Reply {
-    let is_anonymous = operation.requirement == Requirement::Nothing
-        || input.who.is_none() && rights::guards(api, operation.scope);
-    let request = HttpRequest { backend: api.backend(), input, is_anonymous };
-    let reply = (operation.handler)(request).await;
-    if reply.status() == StatusCode::SERVICE_UNAVAILABLE {
-        pause(REFUSED_DELAY).await;
-    }
-    reply
+/// The handler of an added route with this requirement and scope.
+pub fn handler(
+    requirement: Requirement,
+    scope: Scope,
+    serve: impl Fn(HttpRequest<'_>) -> Pin<Box<dyn Future<Output = Reply>>> + Sync + 'static,
+) -> Handler {
+    let handler: Box<BoxedHandler> = Box::new(move |api, input| {
+        let is_anonymous = requirement == Requirement::Nothing
+            || input.who.is_none() && rights::guards(api, scope);
+        let reply = serve(HttpRequest { backend: api.backend(), input, is_anonymous });
+        Box::pin(async move {
+            let reply = reply.await;
+            if reply.status() == StatusCode::SERVICE_UNAVAILABLE {
+                pause(REFUSED_DELAY).await;
+            }
+            Ok(reply)
+        })
+    });
+    Handler::Boxed(Box::leak(handler))
 }
 
 /// The registry port's response to an unknown path.

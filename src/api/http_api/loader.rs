@@ -2,6 +2,7 @@
 
 use super::client::connections;
 use super::input::Input;
+use super::operation::prelude::*;
 use super::route::Version;
 use super::{Api, Outcome, Refused, Reply, response, unexpected};
 use nacre_node::telemetry::counter::{CONNECTIONS, Gauge};
@@ -26,42 +27,47 @@ const SHOWN_MAX: usize = 10_000;
 /// Prefix of labels that describe the application.
 const APP_LABEL: &str = "app_";
 
-/// The operation of a route.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Op {
-    /// All connections of this node.
-    Current,
-    /// The number of connections of each node.
-    Cluster,
-    /// Keeps this many connections and redirects the rest.
-    ReloadCurrent,
-    /// Redirects one connection.
-    ReloadClient,
-    /// Balances connections between the nodes.
-    SmartReload,
-}
+pub(super) static OPERATIONS: &[Operation] = &[
+    handler!(current)
+        .search()
+        .v2_format(Format::Json)
+        .legacy(Get, "/v2/core/loader/current", Admin, READ)
+        .route(Get, "/v3/admin/core/loader/current", READ_ADMIN),
+    handler!(|api, input| bare_before_v3(input, &cluster(api, input)))
+        .search()
+        .v2_format(Format::Json)
+        .legacy(Get, "/v2/core/loader/cluster", Admin, READ)
+        .route(Get, "/v3/admin/core/loader/cluster", READ_ADMIN),
+    // The v2 routes write with GET.
+    handler!(|api, input| reload(api, input).await.map(|()| done(input, "success")))
+        .search()
+        .effect(Effect::Durable)
+        .v2_format(Format::Text)
+        .takes(&["count!:i redirectAddress"])
+        .legacy(Get, "/v2/core/loader/reloadCurrent", Admin, WRITE)
+        .route(Post, "/v3/admin/core/loader/reloadCurrent", WRITE_ADMIN),
+    handler!(|api, input| reload_one(api, input).await.map(|()| done(input, "success")))
+        .search()
+        .effect(Effect::Durable)
+        .v2_format(Format::Text)
+        .takes(&["connectionId! redirectAddress"])
+        .legacy(Get, "/v2/core/loader/reloadClient", Admin, WRITE)
+        .route(Post, "/v3/admin/core/loader/reloadClient", WRITE_ADMIN),
+    handler!(|_, input| smart_reload(input))
+        .search()
+        .effect(Effect::Durable)
+        .v2_format(Format::Text)
+        .takes(&["loaderFactor force"])
+        .legacy(Get, "/v2/core/loader/smartReloadCluster", Admin, WRITE)
+        .route(Post, "/v3/admin/core/loader/smartReloadCluster", WRITE_ADMIN),
+];
 
-pub(super) async fn answer(api: &Api, op: Op, input: &Input<'_>) -> Outcome {
-    let _walking = api.searches.enter()?;
-    match op {
-        Op::Current => current(api, input).await,
-        Op::Cluster => Ok(bare_before_v3(input, &cluster(api, input))),
-        Op::ReloadCurrent => {
-            reload(api, input).await?;
-            Ok(done(input, "success"))
-        }
-        Op::ReloadClient => {
-            reload_one(api, input).await?;
-            Ok(done(input, "success"))
-        }
-        // The nodes balance themselves (`cluster::balance`); a single one has the average load.
-        Op::SmartReload => {
-            let factor = input.get("loaderFactor").unwrap_or("0.1").trim();
-            let number = factor.trim_end_matches(['f', 'F']).parse::<f32>();
-            number.map_err(|_| Refused::invalid(format!("For input string: \"{factor}\"")))?;
-            Ok(done(input, "Ok"))
-        }
-    }
+/// The nodes balance themselves (`cluster::balance`); a single one has the average load.
+fn smart_reload(input: &Input<'_>) -> Outcome {
+    let factor = input.get("loaderFactor").unwrap_or("0.1").trim();
+    let number = factor.trim_end_matches(['f', 'F']).parse::<f32>();
+    number.map_err(|_| Refused::invalid(format!("For input string: \"{factor}\"")))?;
+    Ok(done(input, "Ok"))
 }
 
 fn bare_before_v3(input: &Input<'_>, json: &Value) -> Reply {

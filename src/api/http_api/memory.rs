@@ -2,7 +2,7 @@
 //! it, and some clients never do.
 
 use super::route::Route;
-use super::{Endpoint, Refused, Reply, response};
+use super::{Refused, Reply, response};
 use http::Method;
 use nacre_runtime::heap::{self, Reservation};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -39,7 +39,7 @@ pub(super) fn reserve(bytes: usize) -> Result<Reservation, Refused> {
 pub(super) fn within_budget(mut reply: Reply, method: &Method, route: &Route) -> Reply {
     let bytes = reply.body().bytes().len();
     let is_large = method == Method::GET && bytes > heap::UNCHECKED_BYTES;
-    if !is_large || matches!(route.endpoint, Endpoint::Metrics) {
+    if !is_large || route.operation.is_essential {
         return reply;
     }
     let others = UNSENT.fetch_add(bytes as u64, Relaxed);

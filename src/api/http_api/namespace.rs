@@ -2,6 +2,7 @@
 //! (`http-api.md` 4.3, 5, 7.1, 8). The default namespace always exists and cannot be changed.
 
 use super::input::Input;
+use super::operation::prelude::*;
 use super::route::Version;
 use super::{Api, Outcome, Refused, response, unexpected};
 use nacre_proto::code::Code;
@@ -27,60 +28,96 @@ const DESCRIPTION_UNITS_MAX: usize = 256;
 /// The reported number of configs a namespace may have; not enforced, as in Nacos.
 const QUOTA: u32 = 200;
 
-/// The operation of a route.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Op {
-    List,
-    /// For the console: namespaces in which the user may read something.
-    Readable,
-    /// v1: all namespaces, one, or whether one exists.
-    V1Get,
-    Detail,
-    Create,
-    Update,
-    Delete,
-    /// The number of namespaces with this id.
-    Count,
-    /// Whether a namespace has this id.
-    Exist,
-}
-
 pub(super) type All = Vec<(Box<str>, Namespace, usize)>;
 
-pub(super) async fn answer(api: &Api, op: Op, input: &Input<'_>) -> Outcome {
-    match op {
-        Op::List => Ok(listed(input.version, &visible(api, input).await?)),
-        Op::Readable => {
-            let mut all = visible(api, input).await?;
-            all.retain(|(id, ..)| input.reach.reads_in(id));
-            if let Some(who) = &input.who {
-                let granted = api.authenticator.identities().now().granted(&who.user);
-                all.retain(|(id, ..)| granted.reads_in(id));
-            }
-            Ok(listed(input.version, &all))
-        }
-        Op::V1Get => v1_get(api, input).await,
-        Op::Detail => {
-            let id = input.required("namespaceId")?;
-            detail(&visible(api, input).await?, id, input.version)
-        }
-        Op::Create => create(api, input).await,
-        Op::Update => update(api, input).await,
-        Op::Delete => delete(api, input).await,
-        Op::Count => {
-            let id = input.required("namespaceId")?;
-            let count = usize::from(is_there(&all(api).await?, id));
-            Ok(response::result(count.to_string().as_bytes()))
-        }
-        Op::Exist => {
-            let id = input.get("customNamespaceId");
-            let there = match id {
-                Some(id) => is_there(&all(api).await?, id),
-                None => false,
-            };
-            Ok(response::result(there.to_string().as_bytes()))
-        }
+pub(super) static OPERATIONS: &[Operation] = &[
+    handler!(v1_get)
+        .exceeds_target()
+        .takes(&["show namespaceId checkNamespaceIdExist:b customNamespaceId"])
+        .legacy(Get, "/v1/console/namespaces", Console, FREE),
+    handler!(|api, input| listed(input.version, &visible(api, input).await?))
+        .on("console/namespaces")
+        .exceeds_target()
+        .legacy(Get, "/v2/console/namespace/list", Console, FREE)
+        .route(Get, "/v3/admin/core/namespace/list", READ_ADMIN)
+        .with_resource("/v3/admin/core/namespace"),
+    handler!(readable).authenticated().exceeds_target().route(
+        Get,
+        "/v3/console/core/namespace/list",
+        READ_CONSOLE,
+    ),
+    handler!(get)
+        .on("console/namespaces")
+        .exceeds_target()
+        .takes(&["namespaceId!"])
+        .legacy(Get, "/v2/console/namespace", Console, READ)
+        .route(Get, "/v3/admin/core/namespace", READ_ADMIN)
+        .with_resource("/v3/admin/core/namespace")
+        .route(Get, "/v3/console/core/namespace", READ_CONSOLE),
+    handler!(create)
+        .on("console/namespaces")
+        .exceeds_target()
+        .takes(&["customNamespaceId namespaceId namespaceName! namespaceDesc"])
+        .legacy(Post, "/v1/console/namespaces", Console, WRITE)
+        .legacy(Post, "/v2/console/namespace", Console, WRITE)
+        .route(Post, "/v3/admin/core/namespace", WRITE_ADMIN)
+        .with_resource("/v3/admin/core/namespace")
+        .route(Post, "/v3/console/core/namespace", WRITE_CONSOLE),
+    handler!(update)
+        .on("console/namespaces")
+        .exceeds_target()
+        .takes(&[
+            "1/namespace! 1/namespaceShowName! 23/namespaceId! 23/namespaceName! namespaceDesc",
+        ])
+        .legacy(Put, "/v1/console/namespaces", Console, WRITE)
+        .legacy(Put, "/v2/console/namespace", Console, WRITE)
+        .route(Put, "/v3/admin/core/namespace", WRITE_ADMIN)
+        .with_resource("/v3/admin/core/namespace")
+        .route(Put, "/v3/console/core/namespace", WRITE_CONSOLE),
+    handler!(delete)
+        .on("console/namespaces")
+        .exceeds_target()
+        .takes(&["namespaceId!"])
+        .legacy(Delete, "/v1/console/namespaces", Console, WRITE)
+        .legacy(Delete, "/v2/console/namespace", Console, WRITE)
+        .route(Delete, "/v3/admin/core/namespace", WRITE_ADMIN)
+        .with_resource("/v3/admin/core/namespace")
+        .route(Delete, "/v3/console/core/namespace", WRITE_CONSOLE),
+    handler!(|api, input| json!(u8::from(exists(api, input.required("namespaceId")?).await?)))
+        .on("/v3/admin/core/namespace")
+        .exceeds_target()
+        .takes(&["namespaceId!"])
+        .route(Get, "/v3/admin/core/namespace/check", READ_ADMIN),
+    handler!(is_id_taken).authenticated().exceeds_target().takes(&["customNamespaceId"]).route(
+        Get,
+        "/v3/console/core/namespace/exist",
+        READ_CONSOLE,
+    ),
+];
+
+/// For the console: the namespaces in which the user may read something.
+async fn readable(api: &Api, input: &Input<'_>) -> Outcome {
+    let mut all = visible(api, input).await?;
+    all.retain(|(id, ..)| input.reach.reads_in(id));
+    if let Some(who) = &input.who {
+        let granted = api.authenticator.identities().now().granted(&who.user);
+        all.retain(|(id, ..)| granted.reads_in(id));
     }
+    Ok(listed(input.version, &all))
+}
+
+async fn get(api: &Api, input: &Input<'_>) -> Outcome {
+    let id = input.required("namespaceId")?;
+    detail(&visible(api, input).await?, id, input.version)
+}
+
+async fn exists(api: &Api, id: &str) -> Result<bool, Refused> {
+    Ok(is_there(&all(api).await?, id))
+}
+
+async fn is_id_taken(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
+    let Some(id) = input.get("customNamespaceId") else { return Ok(false.into()) };
+    Ok(exists(api, id).await?.into())
 }
 
 fn listed(version: Version, all: &All) -> Reply {

@@ -3,7 +3,7 @@
 use super::input::Input;
 use super::response;
 use super::route::Version;
-use super::{Api, Endpoint, Facts};
+use super::{Api, Facts};
 use super::{Outcome, Reply, client};
 use bytes::Bytes;
 use nacre_auth::Policy;
@@ -17,16 +17,9 @@ pub(super) fn health(facts: &Facts, probe: Probe, shape: Shape) -> Reply {
     health::answer(probe, shape, facts.readiness.get())
 }
 
-pub(super) fn monitoring(api: &Api, endpoint: Endpoint, input: &Input<'_>) -> Reply {
-    match endpoint {
-        Endpoint::Actuator => actuator_links(input),
-        _ => metrics(&api.facts, input),
-    }
-}
-
 /// The discovery page of Spring Boot Actuator. The links have no scheme and host, which a proxy may
 /// change.
-fn actuator_links(input: &Input<'_>) -> Reply {
+pub(super) fn actuator_links(input: &Input<'_>) -> Reply {
     let base = input.path.trim_end_matches('/');
     let link = |path: &str| {
         let href = format!("{base}{path}");
@@ -41,19 +34,12 @@ fn actuator_links(input: &Input<'_>) -> Reply {
     reply::json(StatusCode::OK, links.to_string())
 }
 
-fn metrics(facts: &Facts, input: &Input<'_>) -> Reply {
+pub(super) fn metrics(facts: &Facts, input: &Input<'_>) -> Reply {
     let format = Format::of(input.accept);
     let is_whole = input.path.contains("/actuator/");
     let page = if is_whole { Page::Whole } else { Page::Clean };
     let text = exposition::write(&facts.metrics, format, page);
     reply::with_type(StatusCode::OK, format.content_type(), text)
-}
-
-pub(super) fn state(api: &Api, endpoint: Endpoint) -> Reply {
-    match endpoint {
-        Endpoint::BareState => reply::json(StatusCode::OK, state_map(api)),
-        _ => response::result(state_map(api).as_bytes()),
-    }
 }
 
 /// The value of `nacos.core.auth.system.type`.
@@ -66,7 +52,7 @@ pub(super) fn auth_provider(policy: &Policy) -> &'static str {
 }
 
 /// All values are strings or null, as in Nacos.
-fn state_map(api: &Api) -> String {
+pub(super) fn state_map(api: &Api) -> String {
     let Api { facts, authenticator, .. } = api;
     let policy = authenticator.policy();
     let lacks_administrator = || !authenticator.identities().now().has_administrator();

@@ -4,6 +4,7 @@
 
 use super::cluster::raft_address;
 use super::input::Input;
+use super::operation::prelude::*;
 use super::route::Version;
 use super::{Api, Outcome, Refused, Reply, histograms, response};
 use nacre_node::audit;
@@ -17,61 +18,117 @@ use serde_json::{Value, json};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// The operation of a route.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Op {
-    /// Sets the level of a log category.
-    Log,
-    /// A command to the Raft group.
-    Raft,
-    /// State of the id generators.
-    Ids,
-    /// Numbers of successful and failed pushes.
-    PushState,
-    /// The latency histograms since the start or the last reset.
-    Histograms,
-    ResetHistograms,
-    /// A query to Nacos' embedded database.
-    Derby,
-    /// An import into that database.
-    DerbyImport,
-    Announcement,
-    Guide,
-    /// A label of an address, from a CMDB.
-    Label,
+pub(super) static OPERATIONS: &[Operation] = &[
+    naming!(|_, input| set_level(input))
+        .on("naming/switches")
+        .v1_format(Format::Text)
+        .takes(&["logName! logLevel!"])
+        .legacy(Put, "/v1/ns/operator/log", Admin, FREE)
+        .legacy(Put, "/v1/ns/ops/log", Admin, FREE)
+        .route(Put, "/v3/admin/ns/ops/log", WRITE_ADMIN)
+        .with_resource("/v3/admin/ns/ops"),
+    config!(|_, input| set_level(input))
+        .on("/v1/cs/ops")
+        .v1_format(Format::Text)
+        .takes(&["logName! logLevel!"])
+        .legacy(Put, "/v1/cs/ops/log", Admin, WRITE)
+        .route(Put, "/v3/admin/cs/ops/log", WRITE_ADMIN)
+        .with_resource("/v3/admin/cs/ops"),
+    handler!(|_, input| set_level(input))
+        .v1_format(Format::Text)
+        .v2_format(Format::RestResult)
+        .takes(&["1/logName! 1/logLevel! 23/{}"])
+        .legacy(Put, "/v1/core/ops/log", Admin, WRITE)
+        .legacy(Put, "/v2/core/ops/log", Admin, WRITE)
+        .route(Put, "/v3/admin/core/ops/log", WRITE_ADMIN),
+    handler!(raft)
+        .v1_format(Format::RestResult)
+        .v2_format(Format::RestResult)
+        .takes(&["{}"])
+        .legacy(Post, "/v1/core/ops/raft", Admin, WRITE)
+        .legacy(Post, "/v2/core/ops/raft", Admin, WRITE)
+        .route(Post, "/v3/admin/core/ops/raft", WRITE_ADMIN),
+    handler!(|_, input| id_generators(input))
+        .v1_format(Format::RestResult)
+        .v2_format(Format::RestResult)
+        .legacy(Get, "/v1/core/ops/idInfo", Admin, FREE)
+        .legacy(Get, "/v2/core/ops/ids", Admin, FREE)
+        .route(Get, "/v3/admin/core/ops/ids", WRITE_ADMIN),
+    naming!(|api, input| push_state(api, input))
+        .on("naming/switches")
+        .takes(&["detail:b reset:b"])
+        .legacy(Any, "/v1/ns/operator/push/state", Admin, FREE)
+        .legacy(Any, "/v1/ns/ops/push/state", Admin, FREE),
+    handler!(|api, _| histograms::export(api).await).format(Format::Text).route(
+        Get,
+        "/v3/admin/core/ops/histograms",
+        READ_ADMIN,
+    ),
+    handler!(|api, _| histograms::reset(api).await).route(
+        Delete,
+        "/v3/admin/core/ops/histograms",
+        WRITE_ADMIN,
+    ),
+    config!(|_, input| query_derby(input))
+        .on("/v1/cs/ops")
+        .v1_format(Format::RestResult)
+        .takes(&["sql!"])
+        .legacy(Get, "/v1/cs/ops/derby", Admin, READ)
+        .route(Get, "/v3/admin/cs/ops/derby", WRITE_ADMIN)
+        .with_resource("/v3/admin/cs/ops"),
+    config!(|_, input| response::said(input.version, "Limited to embedded storage mode"))
+        .on("/v1/cs/ops")
+        .v1_format(Format::RestResult)
+        .takes(&["%file"])
+        .legacy(Post, "/v1/cs/ops/data/removal", Admin, WRITE)
+        .route(Post, "/v3/admin/cs/ops/derby/import", WRITE_ADMIN)
+        .with_resource("/v3/admin/cs/ops"),
+    // The login page shows these two.
+    handler!(|_, input| announcement(input))
+        .public()
+        .v1_format(Format::RestResult)
+        .takes(&["language"])
+        .legacy(Get, "/v1/console/server/announcement", Console, FREE)
+        .route(Get, "/v3/console/server/announcement", FREE),
+    handler!(|_, input| nothing(input))
+        .public()
+        .v1_format(Format::RestResult)
+        .legacy(Get, "/v1/console/server/guide", Console, FREE)
+        .route(Get, "/v3/console/server/guide", FREE),
+    handler!(|_, input| label(input)).v1_format(Format::Text).takes(&["entry! label!"]).route(
+        Any,
+        "/v1/cmdb/ops/label",
+        FREE,
+    ),
+];
+
+fn id_generators(input: &Input<'_>) -> Reply {
+    match input.version {
+        Version::V1 => response::rest_result(b"{}"),
+        Version::V2 => response::rest_result(b"[]"),
+        Version::V3 => response::result(b"[]"),
+    }
 }
 
-pub(super) async fn answer(api: &Api, op: Op, input: &Input<'_>) -> Outcome {
-    match op {
-        Op::Log => set_level(input),
-        Op::Raft => raft(api, input).await,
-        Op::Ids => Ok(match input.version {
-            Version::V1 => response::rest_result(b"{}"),
-            Version::V2 => response::rest_result(b"[]"),
-            Version::V3 => response::result(b"[]"),
-        }),
-        Op::PushState => push_state(api, input),
-        Op::Histograms => histograms::export(api).await,
-        Op::ResetHistograms => histograms::reset(api).await,
-        Op::Derby => {
-            input.required("sql")?;
-            Ok(response::said(input.version, "The current storage mode is not Derby"))
-        }
-        Op::DerbyImport => Ok(response::said(input.version, "Limited to embedded storage mode")),
-        Op::Announcement => {
-            let language = input.get("language").unwrap_or("zh-CN");
-            if language.contains(['/', '\\']) || language.contains("..") {
-                return Err(Refused::invalid("Invalid filename"));
-            }
-            Ok(nothing(input))
-        }
-        Op::Guide => Ok(nothing(input)),
-        Op::Label => {
-            input.required("entry")?;
-            input.required("label")?;
-            Ok(reply::text(StatusCode::OK, ""))
-        }
+/// A query to Nacos' embedded database.
+fn query_derby(input: &Input<'_>) -> Outcome {
+    input.required("sql")?;
+    Ok(response::said(input.version, "The current storage mode is not Derby"))
+}
+
+fn announcement(input: &Input<'_>) -> Outcome {
+    let language = input.get("language").unwrap_or("zh-CN");
+    if language.contains(['/', '\\']) || language.contains("..") {
+        return Err(Refused::invalid("Invalid filename"));
     }
+    Ok(nothing(input))
+}
+
+/// A label of an address, from a CMDB.
+fn label(input: &Input<'_>) -> Outcome {
+    input.required("entry")?;
+    input.required("label")?;
+    Ok(reply::text(StatusCode::OK, ""))
 }
 
 /// Success without data: there are no announcements.

@@ -3,22 +3,12 @@
 
 use super::console_api::nodes::{self, Question};
 use super::input::{self, Input};
+use super::operation::prelude::*;
 use super::{Api, Outcome, Refused, response};
 use nacre_proto::code::Code;
 use nacre_shards::config::function_mode::Module;
 use nacre_shards::message::answer::Reason;
 use serde_json::{Map, Value, json};
-
-/// The operation of a route.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Op {
-    List,
-    Detail,
-    /// On which members a plugin is enabled.
-    Availability,
-    SetStatus,
-    SetConfig,
-}
 
 /// A plugin type of Nacos.
 #[derive(Debug, Clone, Copy)]
@@ -101,33 +91,57 @@ pub(super) fn states(api: &Api) -> Value {
     plugins(api).iter().map(|plugin| (plugin.id(), Value::Bool(plugin.is_enabled))).collect()
 }
 
-pub(super) async fn answer(api: &Api, op: Op, input: &Input<'_>) -> Outcome {
-    let data = match op {
-        Op::List => list(api, input).await?,
-        Op::Detail => {
-            let mut detail = find(api, input)?.summary();
-            detail["config"] = json!({});
-            detail["configDefinitions"] = json!([]);
-            detail["configValueMetas"] = json!({});
-            detail
-        }
-        Op::Availability => {
-            let id = find(api, input)?.id();
-            let members = members(api, input).await?.into_iter();
-            let states = members.map(|(address, states)| (address, (states[&id] == true).into()));
-            Value::Object(states.collect::<Map<_, _>>())
-        }
-        Op::SetStatus => set_status(api, input)?,
-        Op::SetConfig => {
-            input.required("config")?;
-            let id = find(api, input)?.id();
-            return Err(Refused::invalid(format!(
-                "plugin {id} does not support configuration at run time; change the settings file \
-                 and restart"
-            )));
-        }
-    };
-    Ok(response::result(data.to_string().as_bytes()))
+pub(super) static OPERATIONS: &[Operation] = &[
+    handler!(list)
+        .takes(&["pluginType"])
+        .route(Get, "/v3/admin/core/plugin/list", READ_ADMIN)
+        .route(Get, "/v3/console/plugin/list", READ_CONSOLE)
+        .with_resource("console/plugins"),
+    handler!(|api, input| detail(api, input))
+        .takes(&["pluginType! pluginName!"])
+        .route(Get, "/v3/admin/core/plugin/detail", READ_ADMIN)
+        .route(Get, "/v3/console/plugin", READ_CONSOLE)
+        .with_resource("console/plugins"),
+    handler!(availability)
+        .takes(&["pluginType! pluginName!"])
+        .route(Get, "/v3/admin/core/plugin/availability", READ_ADMIN)
+        .route(Get, "/v3/console/plugin/availability", READ_CONSOLE)
+        .with_resource("console/plugins"),
+    handler!(|api, input| set_status(api, input))
+        .takes(&["pluginType! pluginName! enabled!:b"])
+        .route(Put, "/v3/admin/core/plugin/status", WRITE_ADMIN)
+        .route(Put, "/v3/console/plugin/status", WRITE_CONSOLE)
+        .with_resource("console/plugins"),
+    handler!(|api, input| set_config(api, input))
+        .takes(&["pluginType! pluginName! config!"])
+        .route(Put, "/v3/admin/core/plugin/config", WRITE_ADMIN)
+        .route(Put, "/v3/console/plugin/config", WRITE_CONSOLE)
+        .with_resource("console/plugins"),
+];
+
+fn detail(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
+    let mut detail = find(api, input)?.summary();
+    detail["config"] = json!({});
+    detail["configDefinitions"] = json!([]);
+    detail["configValueMetas"] = json!({});
+    Ok(detail)
+}
+
+/// On which members a plugin is enabled.
+async fn availability(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
+    let id = find(api, input)?.id();
+    let members = members(api, input).await?.into_iter();
+    let states = members.map(|(address, states)| (address, (states[&id] == true).into()));
+    Ok(Value::Object(states.collect::<Map<_, _>>()))
+}
+
+fn set_config(api: &Api, input: &Input<'_>) -> Outcome {
+    input.required("config")?;
+    let id = find(api, input)?.id();
+    Err(Refused::invalid(format!(
+        "plugin {id} does not support configuration at run time; change the settings file and \
+         restart"
+    )))
 }
 
 async fn list(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {

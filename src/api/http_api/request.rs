@@ -1,6 +1,5 @@
 //! Extracts headers, parameters and the client's address from a request.
 
-use super::Endpoint;
 use super::route::Route;
 use http::request::Parts;
 use nacre_transport::http1::form::{self, Form};
@@ -47,9 +46,9 @@ pub(super) fn parameters<'a>(
         // A form saved in a file ends with a line break, which is removed. In a config's content it
         // may belong to the text, so it stays.
         let line_end = |byte: &u8| matches!(byte, b'\r' | b'\n');
-        let end = match route.endpoint {
-            Endpoint::Config(op) if op.has_content() => body.len(),
-            _ => body.iter().rposition(|byte| !line_end(byte)).map_or(0, |last| last + 1),
+        let end = match route.operation.has_content {
+            true => body.len(),
+            false => body.iter().rposition(|byte| !line_end(byte)).map_or(0, |last| last + 1),
         };
         form.add(&body[..end])?;
     } else if let Some(boundary) = form::boundary(content_type) {

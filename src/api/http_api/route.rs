@@ -6,6 +6,7 @@
 //! of the path, if no other route does. One route is at the root instead of below the context path;
 //! it is tried last.
 
+use super::operation::{Operation, Target};
 use nacre_transport::http1::Method;
 use std::collections::HashMap;
 
@@ -94,7 +95,7 @@ pub enum Version {
     V3,
 }
 
-/// One route.
+/// One route: a method and path, its permission, and everything else in its [`Operation`].
 #[derive(Debug, Clone, Copy)]
 pub struct Route {
     pub verb: Verb,
@@ -102,7 +103,8 @@ pub struct Route {
     pub path: &'static str,
     pub label: Label,
     pub access: Access,
-    pub endpoint: super::Endpoint,
+    pub target: Target,
+    pub operation: &'static Operation,
 }
 
 impl Route {

@@ -17,33 +17,18 @@ use nacre_transport::http1::StatusCode;
 use nacre_transport::http1::header::{self, HeaderValue};
 use nacre_transport::http1::reply::{self, Reply};
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Op {
-    /// Sends the browser to the provider.
-    Begin,
-    /// The browser comes back: hands the code to the console's page.
-    Return,
-    /// The page exchanges the code.
-    Finish,
-}
-
 /// How long somebody may take to log in at the provider, seconds.
 const PATIENCE_S: u32 = 600;
 
-pub(super) async fn answer(api: &Api, op: Op, input: &Input<'_>) -> Outcome {
+pub(super) fn provider(api: &Api) -> Result<&Oidc, Refused> {
     let oidc = api.authenticator.policy().oidc.as_deref();
-    let oidc = oidc.filter(|oidc| !oidc.rules.redirect_uri.is_empty()).ok_or_else(|| {
+    oidc.filter(|oidc| !oidc.rules.redirect_uri.is_empty()).ok_or_else(|| {
         let text = "single sign-on is not configured; see nacre.auth.oidc.redirect-uri";
         Refused::new(Reason::NotFound, Code::ResourceNotFound, text)
-    })?;
-    match op {
-        Op::Begin => begin(api, oidc).await,
-        Op::Return => come_back(input),
-        Op::Finish => finish(api, oidc, input).await,
-    }
+    })
 }
 
-async fn begin(api: &Api, oidc: &Oidc) -> Outcome {
+pub(super) async fn begin(api: &Api, oidc: &Oidc) -> Outcome {
     let published = api.authenticator.provider().await.map_err(of_denial)?;
     let attempt = Attempt::begin();
     let rules = &oidc.rules;
@@ -67,7 +52,7 @@ async fn begin(api: &Api, oidc: &Oidc) -> Outcome {
 
 /// The code goes on in the part of the address that browsers keep to themselves. The address of the
 /// page is relative: a proxy may have put this server below another folder.
-fn come_back(input: &Input<'_>) -> Outcome {
+pub(super) fn come_back(input: &Input<'_>) -> Outcome {
     let mut address = "../../../#/login".to_owned();
     let mut between = '?';
     for name in ["code", "state", "error"] {
@@ -79,7 +64,7 @@ fn come_back(input: &Input<'_>) -> Outcome {
     Ok(moved(&address))
 }
 
-async fn finish(api: &Api, oidc: &Oidc, input: &Input<'_>) -> Outcome {
+pub(super) async fn finish(api: &Api, oidc: &Oidc, input: &Input<'_>) -> Outcome {
     let (code, state) = (input.required("code")?, input.required("state")?);
     let name = cookie_name(oidc);
     let cookies = input.headers.get_all(header::COOKIE).iter();

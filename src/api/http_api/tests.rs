@@ -2,7 +2,6 @@ use super::*;
 use nacre_transport::http1::form;
 use route::Verb;
 use std::net::IpAddr;
-use targets::Whose;
 
 fn head(query: &str, headers: &[(&'static str, &str)]) -> Parts {
     let mut request = http::Request::builder().uri(format!("/x?{query}"));
@@ -12,9 +11,9 @@ fn head(query: &str, headers: &[(&'static str, &str)]) -> Parts {
     request.body(()).unwrap().into_parts().0
 }
 
-fn found(context_path: &str, method: &Method, path: &str) -> Option<Endpoint> {
-    match Routes::new(table::ROWS, context_path).find(method, path) {
-        Found::Route(route) => Some(route.endpoint),
+fn found(context_path: &str, method: &Method, path: &str) -> Option<(Verb, &'static str)> {
+    match Routes::new(&table::ROWS, context_path).find(method, path) {
+        Found::Route(route) => Some((route.verb, route.path)),
         _ => None,
     }
 }
@@ -22,8 +21,8 @@ fn found(context_path: &str, method: &Method, path: &str) -> Option<Endpoint> {
 #[test]
 fn every_row_is_found_below_the_context_path() {
     for context_path in ["/nacos", "", "/a/b"] {
-        let routes = Routes::new(table::ROWS, context_path);
-        for row in table::ROWS {
+        let routes = Routes::new(&table::ROWS, context_path);
+        for row in table::ROWS.iter() {
             let method = match row.verb {
                 Verb::Get | Verb::Any => Method::GET,
                 Verb::Post => Method::POST,
@@ -61,13 +60,13 @@ fn only_what_the_consoles_port_has_answers_without_the_context_path() {
 
 #[test]
 fn any_two_parts_are_a_product_and_a_cluster_where_no_other_row_is() {
-    let list = Some(Endpoint::ProductList);
+    let list = Some((Verb::Any, route::PRODUCT_LIST));
     for (context_path, path, expected) in [
         ("/nacos", "/shop/east", list),
         ("/nacos", "/shop/east/", list),
         ("/nacos", "/nacos/east", list),
-        ("/nacos", "/actuator/prometheus", Some(Endpoint::Metrics)),
-        ("/nacos", "/nacos/serverlist", Some(Endpoint::ServerList)),
+        ("/nacos", "/actuator/prometheus", Some((Verb::Get, "/actuator/prometheus"))),
+        ("/nacos", "/nacos/serverlist", Some((Verb::Get, "/serverlist"))),
         ("/nacos", "/nacos/shop/east", None),
         ("/nacos", "/shop", None),
         ("/nacos", "/shop//", None),
@@ -81,21 +80,25 @@ fn any_two_parts_are_a_product_and_a_cluster_where_no_other_row_is() {
     ] {
         assert_eq!(found(context_path, &Method::GET, path), expected, "{context_path} {path}");
     }
-    let routes = Routes::new(table::ROWS, "/nacos");
+    let routes = Routes::new(&table::ROWS, "/nacos");
     let Found::Route(route) = routes.find(&Method::GET, "/s%2Fp/east/") else { panic!("there") };
     assert_eq!(route.named("/s%2Fp/east/"), [("cluster", "east"), ("product", "s%2Fp")]);
 }
 
 #[test]
 fn parts_in_braces_stand_for_any_text() {
-    let routes = Routes::new(table::ROWS, "/nacos");
+    let routes = Routes::new(&table::ROWS, "/nacos");
     let named = |path: &'static str| match routes.find(&Method::GET, path) {
-        Found::Route(route) => Some((route.endpoint, route.named(path))),
+        Found::Route(route) => Some((route.path, route.named(path))),
         _ => None,
     };
     let targets = |named: &[(&'static str, &'static str)]| {
-        let whose = [Whose::Everybody, Whose::Namespace, Whose::Service][named.len()];
-        Some((Endpoint::Targets(whose), named.iter().rev().copied().collect::<Vec<_>>()))
+        let path = [
+            "/prometheus",
+            "/prometheus/namespaceId/{namespaceId}",
+            "/prometheus/namespaceId/{namespaceId}/service/{serviceName}",
+        ][named.len()];
+        Some((path, named.iter().rev().copied().collect::<Vec<_>>()))
     };
     assert_eq!(named("/nacos/prometheus"), targets(&[]));
     let of = [("namespaceId", "a.b"), ("serviceName", "s%2Ft")];
@@ -119,7 +122,7 @@ fn parts_in_braces_stand_for_any_text() {
 #[test]
 fn the_consoles_port_has_its_own_paths_alone() {
     for (context_path, before) in [("", ""), ("/c", "/c")] {
-        let routes = Routes::of_console(table::ROWS, context_path);
+        let routes = Routes::of_console(&table::ROWS, context_path);
         let there = |path: &str| matches!(routes.find(&Method::GET, path), Found::Route(_));
         for path in ["/v3/console/cs/config/list", "/v3/auth/user/list", "/v1/console/namespaces"] {
             assert!(there(&format!("{before}{path}")), "{path}");
@@ -153,7 +156,7 @@ fn what_looks_like_a_path_is_another_path() {
         "/nacosmetrics",
     ] {
         let found = found("/nacos", &Method::GET, path);
-        assert!(found.is_none_or(|other| other == Endpoint::ProductList), "{path} {found:?}");
+        assert!(found.is_none_or(|(_, other)| other == route::PRODUCT_LIST), "{path} {found:?}");
     }
 }
 
@@ -161,24 +164,25 @@ fn what_looks_like_a_path_is_another_path() {
 fn methods() {
     let instance = "/nacos/v1/ns/instance";
     let table = [
-        (Method::GET, Some(Endpoint::InstanceDetail)),
-        (Method::HEAD, Some(Endpoint::InstanceDetail)),
-        (Method::POST, Some(Endpoint::InstanceRegister)),
-        (Method::PUT, Some(Endpoint::InstanceUpdate)),
-        (Method::PATCH, Some(Endpoint::InstancePatch)),
-        (Method::DELETE, Some(Endpoint::InstanceDeregister)),
+        (Method::GET, Some(Verb::Get)),
+        (Method::HEAD, Some(Verb::Get)),
+        (Method::POST, Some(Verb::Post)),
+        (Method::PUT, Some(Verb::Put)),
+        (Method::PATCH, Some(Verb::Patch)),
+        (Method::DELETE, Some(Verb::Delete)),
         (Method::OPTIONS, None),
         (Method::TRACE, None),
         (Method::CONNECT, None),
     ];
-    for (method, endpoint) in table {
-        assert_eq!(found("/nacos", &method, instance), endpoint, "{method}");
+    for (method, verb) in table {
+        let expected = verb.map(|verb| (verb, "/v1/ns/instance"));
+        assert_eq!(found("/nacos", &method, instance), expected, "{method}");
     }
     // A route for any method accepts the known methods, not arbitrary names.
     let any = "/nacos/v1/ns/health/server";
     assert!(found("/nacos", &Method::DELETE, any).is_some());
     assert!(found("/nacos", &Method::TRACE, any).is_none());
-    let routes = Routes::new(table::ROWS, "/nacos");
+    let routes = Routes::new(&table::ROWS, "/nacos");
     let Found::OtherMethods(rows, at) = routes.find(&Method::OPTIONS, instance) else {
         panic!("there")
     };

@@ -23,7 +23,7 @@ use std::net::IpAddr;
 use std::pin::pin;
 
 /// Dapr's registration has about 400 bytes.
-const BODY_BYTES_MAX: usize = 64 * 1024;
+pub const BODY_BYTES_MAX: usize = 64 * 1024;
 
 /// A service with this many clusters reuses those without instances. Cluster settings are removed
 /// only with their service, and `dapr run` picks a new check port at each start.

@@ -1,28 +1,11 @@
 //! Generates the OpenAPI 3.1 document from the route table.
 
 use super::{Kind, Parameter, Place, Taken, taken};
-use crate::http_api::config::Op as ConfigOp;
-use crate::http_api::loader::Op as LoaderOp;
-use crate::http_api::ops::Op as OpsOp;
+use crate::http_api::operation::{Format, Handler};
 use crate::http_api::rights::is_free;
 use crate::http_api::route::{Action, Label, REST, Route, Scope, Verb, Version};
-use crate::http_api::{Endpoint, namespace};
-use nacre_node::telemetry::health::Shape;
 use nacre_transport::http1::Method;
 use serde_json::{Map, Value, json};
-
-/// The format of a successful response.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Family {
-    Text,
-    /// JSON without an envelope.
-    Json,
-    /// `{"code","message","data"}`, with code 0 for success.
-    Result,
-    /// The same, with code 200 for success.
-    RestResult,
-    Zip,
-}
 
 /// The document for a server with this context path.
 pub fn document(rows: &[Route], context_path: &str) -> Value {
@@ -196,109 +179,44 @@ fn body(taken: &Taken, method: &Method) -> Option<Value> {
 }
 
 fn responses(row: &Route) -> Value {
-    let result = content(Family::Result);
-    match (row.endpoint, row.label) {
+    let result = content(Format::Envelope);
+    match (row.operation.handler, row.label) {
         (_, Label::Inner) => {
             return json!({ "410": { "description": "For nodes of older versions only", "content": {
                 "application/json": { "schema": { "$ref": "#/components/schemas/Error" } } } } });
         }
-        (Endpoint::Off(why), _) => {
+        (Handler::Unsupported(why), _) => {
             return json!({ "501": { "description": why, "content": result } });
         }
         _ => {}
     }
     let refused = match row.version() {
-        Version::V1 => content(Family::Text),
+        Version::V1 => content(Format::Text),
         Version::V2 | Version::V3 => result,
     };
     let error = json!({
         "application/json": { "schema": { "$ref": "#/components/schemas/Error" } },
     });
     json!({
-        "200": { "description": "Done", "content": content(family(row)) },
+        "200": { "description": "Done", "content": content(row.operation.formats[row.version() as usize]) },
         "400": { "description": "A parameter is missing or invalid", "content": refused },
         "403": { "description": "Permission denied", "content": error },
         "default": { "description": "Refused", "content": refused },
     })
 }
 
-fn content(family: Family) -> Value {
+fn content(format: Format) -> Value {
     let of = |name: &str| {
         let schema = json!({ "$ref": format!("#/components/schemas/{name}") });
         json!({ "application/json": { "schema": schema } })
     };
-    match family {
-        Family::Text => json!({ "text/plain": { "schema": { "type": "string" } } }),
-        Family::Zip => json!({ "application/octet-stream": {
+    match format {
+        Format::Text => json!({ "text/plain": { "schema": { "type": "string" } } }),
+        Format::Zip => json!({ "application/octet-stream": {
             "schema": { "type": "string", "format": "binary" } } }),
-        Family::Json => of("Any"),
-        Family::Result => of("Result"),
-        Family::RestResult => of("RestResult"),
-    }
-}
-
-/// The format of a route's successful response.
-fn family(row: &Route) -> Family {
-    let v1 = row.version() == Version::V1;
-    match row.endpoint {
-        Endpoint::Health(_, Shape::Text)
-        | Endpoint::Metrics
-        | Endpoint::ServerList
-        | Endpoint::ProductList
-        | Endpoint::ProductServers
-        | Endpoint::ProductPut
-        | Endpoint::ProductTake => Family::Text,
-        Endpoint::Health(_, Shape::Actuator)
-        | Endpoint::Actuator
-        | Endpoint::BareState
-        | Endpoint::Login
-        | Endpoint::SignOn(_)
-        | Endpoint::OpenApi
-        | Endpoint::InstanceBeat => Family::Json,
-        Endpoint::Config(ConfigOp::Export) => Family::Zip,
-        Endpoint::Config(ConfigOp::List) if row.version() == Version::V2 => Family::Json,
-        Endpoint::Config(
-            ConfigOp::Get
-            | ConfigOp::Post
-            | ConfigOp::Delete
-            | ConfigOp::Poll
-            | ConfigOp::Health
-            | ConfigOp::LocalCache,
-        ) if v1 => Family::Text,
-        Endpoint::Config(ConfigOp::Capacity | ConfigOp::SetCapacity | ConfigOp::Catalog) if v1 => {
-            Family::RestResult
-        }
-        Endpoint::Loader(LoaderOp::Current | LoaderOp::Cluster) if row.version() == Version::V2 => {
-            Family::Json
-        }
-        Endpoint::Loader(_) if row.version() == Version::V2 => Family::Text,
-        Endpoint::Ops(OpsOp::Log) if v1 => Family::Text,
-        Endpoint::Ops(OpsOp::Log | OpsOp::Raft | OpsOp::Ids) if row.version() == Version::V2 => {
-            Family::RestResult
-        }
-        Endpoint::Ops(OpsOp::PushState) => Family::Json,
-        Endpoint::Ops(OpsOp::Label | OpsOp::Histograms) => Family::Text,
-        Endpoint::Ops(_) | Endpoint::Cluster(_) | Endpoint::SelectorTypes if v1 => {
-            Family::RestResult
-        }
-        Endpoint::Namespace(namespace::Op::V1Get) => Family::Json,
-        Endpoint::Namespace(_) if v1 => Family::Json,
-        Endpoint::InstanceRegister
-        | Endpoint::InstanceDeregister
-        | Endpoint::InstanceUpdate
-        | Endpoint::InstancePatch
-        | Endpoint::InstanceHealth
-        | Endpoint::ClusterUpdate
-        | Endpoint::ServiceCreate
-        | Endpoint::ServiceUpdate
-        | Endpoint::ServiceDelete
-        | Endpoint::SetSwitch
-            if v1 =>
-        {
-            Family::Text
-        }
-        _ if v1 => Family::Json,
-        _ => Family::Result,
+        Format::Json => of("Any"),
+        Format::Envelope => of("Result"),
+        Format::RestResult => of("RestResult"),
     }
 }
 
@@ -349,7 +267,7 @@ mod tests {
 
     #[test]
     fn operations_are_unique_and_each_path_has_its_parameters() {
-        let document = document(ROWS, "/nacos");
+        let document = document(&ROWS, "/nacos");
         let mut ids = HashSet::new();
         for (path, operations) in document["paths"].as_object().unwrap() {
             let operations = operations.as_object().unwrap();

@@ -1,7 +1,7 @@
 //! Generates `src/api/http_api/PATHS.md` from the route table. A test checks that it is up to date.
 
 use super::document::{scope_name, switch};
-use crate::http_api::Endpoint;
+use crate::http_api::operation::Handler;
 use crate::http_api::route::{Action, Label, Route};
 use crate::http_api::table::ROWS;
 use std::fmt::Write;
@@ -37,9 +37,9 @@ fn line(row: &Route) -> String {
             format!("{action} {}", scope_name(scope))
         },
     );
-    let answered = match (row.endpoint, row.label) {
+    let answered = match (row.operation.handler, row.label) {
         (_, Label::Inner) => "410: used only by nodes of older versions".to_owned(),
-        (Endpoint::Off(why), _) => format!("501: {why}"),
+        (Handler::Unsupported(why), _) => format!("501: {why}"),
         _ => "yes".to_owned(),
     };
     let switch = switch(row.label).unwrap_or("-");

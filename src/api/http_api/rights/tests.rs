@@ -1,3 +1,4 @@
+use super::super::operation::Effect;
 use super::super::table::ROWS;
 use super::*;
 
@@ -26,18 +27,16 @@ fn what_is_open_is_listed() {
 
 #[test]
 fn users_roles_and_permissions_are_the_administrators() {
-    for row in ROWS.iter().filter(|row| is_management(row)) {
+    for row in ROWS.iter().filter(|row| row.path.contains("/auth")) {
         for method in [Method::GET, Method::POST, Method::DELETE, Method::PATCH] {
             match need(row, &method) {
                 Need::Right(Scope::Admin, _) => {
-                    let name = named(row).expect("they have names of their own");
+                    let Target::Named(name) = row.target else { panic!("{row:?}") };
                     assert!(Resource::Named(name).is_for_administrators(), "{}", row.path);
                 }
                 Need::Nothing => {
-                    let open = matches!(
-                        row.endpoint,
-                        Endpoint::Login | Endpoint::SignOn(_) | Endpoint::FirstAdministrator
-                    );
+                    let open =
+                        row.operation.effect == Some(Effect::Login) || row.path.ends_with("/admin");
                     assert!(open, "{}", row.path);
                 }
                 other => panic!("{} {other:?}", row.path),
@@ -48,25 +47,15 @@ fn users_roles_and_permissions_are_the_administrators() {
 
 /// Each protected route has a resource of its own module.
 #[test]
-fn every_row_touches_something() {
-    for row in ROWS {
-        match named(row) {
-            Some(name) => assert!(!name.is_empty()),
-            None => {
-                let config =
-                    row.path.contains("/cs/") || row.path.starts_with("/v3/console/nacre/");
-                let open = need(row, &Method::GET) == Need::Nothing;
-                let lacking = !is_naming(row.path) && !config;
-                assert!(
-                    is_naming(row.path)
-                        || config
-                        || open
-                        || lacking && row.access.is_none()
-                        || row.path.starts_with("/v3/auth"),
-                    "{}",
-                    row.path
-                );
-            }
-        }
+fn targets_belong_to_the_module_of_the_path() {
+    for row in ROWS.iter().filter(|row| matches!(need(row, &Method::POST), Need::Right(..))) {
+        let parts: &[&str] = match row.target {
+            Target::Path | Target::Named(_) => continue,
+            Target::Config | Target::ConfigOrImport => &["/cs/", "/console/nacre/"],
+            Target::ImportedConfigs | Target::ClonedConfigs => &["/cs/"],
+            Target::Ai(_) => &["/ai/"],
+            _ => &["/ns/", "/console/nacre/", "/prometheus"],
+        };
+        assert!(parts.iter().any(|part| row.path.contains(part)), "{row:?}");
     }
 }

@@ -1,0 +1,29 @@
+//! Rejects a request before its body is read: by the function mode, or by a rate limit.
+
+use super::route::Route;
+use super::{Api, REFUSED_DELAY, Reply, off, response};
+use nacre_shards::config::function_mode::{FunctionMode, Module};
+use nacre_transport::http1::{StatusCode, header, pause, reply};
+
+/// The module of a route, if the mode disables it.
+pub fn disabled_module(mode: FunctionMode, route: &Route) -> Option<Module> {
+    route.operation.module.filter(|module| !mode.serves(*module))
+}
+
+/// The response of a disabled route: 501. Nacos responds with 404, which a config client takes for
+/// a deleted config, so that it discards its local copy.
+pub async fn reject(route: &Route, module: Module) -> Reply {
+    if route.operation.is_poll() {
+        pause(REFUSED_DELAY).await;
+    }
+    response::refused(&off(module.disabled_message()), route.version())
+}
+
+/// Rejects a request that is beyond the limit of its point, after a second, as Nacos does.
+pub async fn limited(api: &Api, route: &Route) -> Option<Reply> {
+    let now_ms = || api.authenticator.now().unix_ms;
+    let over = api.facts.limits.check(route.operation.point?, now_ms).err()?;
+    pause(REFUSED_DELAY).await;
+    let reply = reply::text(StatusCode::SERVICE_UNAVAILABLE, format!("{over}\n"));
+    Some(reply::and(reply, header::PRAGMA, "no-cache"))
+}

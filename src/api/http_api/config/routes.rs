@@ -1,0 +1,307 @@
+//! The routes of configs.
+
+use super::archive::Form;
+use super::{batch, capacity, compare, delete, find, gray, history, listeners, metrics, post};
+use super::{review, search, transfer, write};
+use crate::http_api::input::Input;
+use crate::http_api::operation::prelude::*;
+use crate::http_api::operation::{ConfigRead, Inline};
+use crate::http_api::response;
+use crate::http_api::route::Version;
+use nacre_transport::http1::StatusCode;
+use nacre_transport::http1::reply::{self, Reply};
+
+/// Bytes of a long poll's body: 10,000 config names of typical length, form-encoded.
+const POLL_BYTES_MAX: usize = 8 * 1024 * 1024;
+
+const CONFIG: &str = "dataId! 12/group! 3/groupName! 1/tenant 23/namespaceId";
+const OWNER: &str = "1/group 1/tenant 3/groupName 3/namespaceId";
+
+/// An administrative operation that reads this node's copy of the configs.
+macro_rules! reader {
+    ($($handler:tt)+) => { config!($($handler)+).exceeds_target().reads_configs() };
+}
+
+pub static OPERATIONS: &[Operation] = &[
+    Operation::inline(Inline::Config(ConfigRead::Get))
+        .config()
+        .exceeds_target_if(names_others)
+        .point(Point::ConfigQuery)
+        .histogram(HttpRequest::ConfigQuery)
+        .v1_format(Format::Text)
+        .takes(&[CONFIG, "tag show search beta export exportV2 @Vipserver-Tag"])
+        .legacy(Get, "/v1/cs/configs", Open, READ),
+    config!(post)
+        .target(Target::ConfigOrImport)
+        .content()
+        .exceeds_target_if(names_others)
+        .point(Point::ConfigPublish)
+        .histogram(HttpRequest::ConfigPublish)
+        .v1_format(Format::Text)
+        .takes(&[
+            CONFIG,
+            "&content! tag appName src_user config_tags type desc use effect schema",
+            "encryptedDataKey comment import:b clone:b policy @betaIps @casMd5",
+        ])
+        .legacy(Post, "/v1/cs/configs", Open, WRITE),
+    config!(delete)
+        .exceeds_target_if(names_others)
+        .point(Point::ConfigRemove)
+        .v1_format(Format::Text)
+        .takes(&[CONFIG, "tag delType ids beta:b"])
+        .legacy(Delete, "/v1/cs/configs", Open, WRITE),
+    Operation::inline(Inline::Config(ConfigRead::Content))
+        .config()
+        .point(Point::ConfigQuery)
+        .histogram(HttpRequest::ConfigQuery)
+        .takes(&[CONFIG, "tag @Vipserver-Tag"])
+        .legacy(Get, "/v2/cs/config", Admin, READ),
+    Operation::inline(Inline::Config(ConfigRead::Query))
+        .config()
+        .point(Point::ConfigQuery)
+        .histogram(HttpRequest::ConfigQuery)
+        .takes(&[CONFIG, "tag @Vipserver-Tag"])
+        .route(Get, "/v3/client/cs/config", READ),
+    Operation::inline(Inline::Config(ConfigRead::Poll))
+        .config()
+        .authenticated()
+        .body_limit(POLL_BYTES_MAX)
+        .point(Point::ConfigListen)
+        .effect(Effect::Read)
+        .v1_format(Format::Text)
+        .takes(&["&Listening-Configs! @Long-Pulling-Timeout @Long-Pulling-Timeout-No-Hangup"])
+        .legacy(Post, "/v1/cs/configs/listener", Open, READ),
+    reader!(|api, input| gray::detail(api, input))
+        .point(Point::ConfigQuery)
+        .takes(&[CONFIG])
+        .route(Get, "/v3/admin/cs/config", READ_ADMIN)
+        .route(Get, "/v3/console/cs/config", READ_CONSOLE),
+    reader!(|api, input| gray::catalog(api, input))
+        .v1_format(Format::RestResult)
+        .takes(&[CONFIG])
+        .legacy(Get, "/v1/cs/configs/catalog", Admin, READ),
+    config!(write::publish)
+        .content()
+        .point(Point::ConfigPublish)
+        .histogram(HttpRequest::ConfigPublish)
+        .takes(&[
+            CONFIG,
+            "&content! srcUser configTags @betaIps @casMd5",
+            "tag appName type desc use effect schema encryptedDataKey comment",
+        ])
+        .legacy(Post, "/v2/cs/config", Admin, WRITE)
+        .route(Post, "/v3/admin/cs/config", WRITE_ADMIN)
+        .route(Post, "/v3/console/cs/config", WRITE_CONSOLE),
+    config!(write::remove)
+        .point(Point::ConfigRemove)
+        .takes(&[CONFIG, "tag"])
+        .legacy(Delete, "/v2/cs/config", Admin, WRITE)
+        .route(Delete, "/v3/admin/cs/config", WRITE_ADMIN)
+        .route(Delete, "/v3/console/cs/config", WRITE_CONSOLE),
+    reader!(write::metadata).takes(&[CONFIG, "desc configTags"]).route(
+        Put,
+        "/v3/admin/cs/config/metadata",
+        WRITE_ADMIN,
+    ),
+    config!(batch::apply)
+        .authenticated()
+        .content()
+        .point(Point::ConfigPublish)
+        .reads_configs()
+        .takes(&["{} namespaceId source dryRun:b"])
+        .route(Post, "/v3/admin/cs/config/batch", WRITE_ADMIN)
+        .route(Post, "/v3/console/cs/config/batch", WRITE_CONSOLE),
+    reader!(batch::baselines).takes(&["namespaceId groupName"]).route(
+        Get,
+        "/v3/console/cs/config/baselines",
+        READ_CONSOLE,
+    ),
+    reader!(search::remove_ids)
+        .takes(&["ids!"])
+        .route(Delete, "/v3/admin/cs/config/batch", WRITE_ADMIN)
+        .route(Delete, "/v3/console/cs/config/batchDelete", WRITE_CONSOLE),
+    reader!(|api, input| gray::beta(api, input))
+        .takes(&[CONFIG])
+        .route(Get, "/v3/admin/cs/config/beta", READ_ADMIN)
+        .route(Get, "/v3/console/cs/config/beta", READ),
+    config!(gray::stop_beta)
+        .exceeds_target()
+        .takes(&[CONFIG])
+        .route(Delete, "/v3/admin/cs/config/beta", WRITE_ADMIN)
+        .route(Delete, "/v3/console/cs/config/beta", WRITE),
+    reader!(|api, input| gray::query(api, input))
+        .takes(&[CONFIG, "grayName!"])
+        .route(Get, "/v3/admin/cs/config/gray", READ_ADMIN)
+        .route(Get, "/v3/console/cs/config/gray", READ_CONSOLE),
+    config!(gray::publish)
+        .exceeds_target()
+        .content()
+        .point(Point::ConfigPublish)
+        .takes(&[
+            CONFIG,
+            "&content! grayName! grayRuleExp! grayVersion! grayMatchRuleExp grayType",
+            "grayPriority:i type appName srcUser encryptedDataKey comment @casMd5",
+        ])
+        .route(Post, "/v3/admin/cs/config/gray", WRITE_ADMIN)
+        .route(Post, "/v3/console/cs/config/gray", WRITE_CONSOLE),
+    reader!(gray::remove)
+        .point(Point::ConfigRemove)
+        .takes(&[CONFIG, "grayName!"])
+        .route(Delete, "/v3/admin/cs/config/gray", WRITE_ADMIN)
+        .route(Delete, "/v3/console/cs/config/gray", WRITE_CONSOLE),
+    reader!(|api, input| search::list(api, input, is_exact(input)).await)
+        .v2_format(Format::Json)
+        .takes(&[
+            "2/dataId! 2/group! 2/pageNo:i 2/pageSize:i 2/config_detail 2/appName 2/tenant",
+            "2/config_tags 3/dataId 3/groupName 3/namespaceId appName 3/configTags 3/type",
+            "3/configDetail search 3/ignoreCase:b 3/orphanedGrays:b",
+            PAGES,
+        ])
+        .legacy(Get, "/v2/cs/config/searchDetail", Console, READ)
+        .route(Get, "/v3/admin/cs/config/list", READ_ADMIN)
+        .route(Get, "/v3/console/cs/config/list", READ_CONSOLE)
+        .route(Get, "/v3/console/cs/config/searchDetail", READ_CONSOLE),
+    reader!(search::of_namespace)
+        .takes(&["1/tenant! 23/namespaceId!"])
+        .legacy(Get, "/v1/cs/history/configs", Console, READ)
+        .legacy(Get, "/v2/cs/history/configs", Admin, READ)
+        .route(Get, "/v3/admin/cs/history/configs", READ_ADMIN)
+        .route(Get, "/v3/console/cs/history/configs", READ_CONSOLE),
+    reader!(|api, input| transfer::export(api, input, Form::New).await)
+        .format(Format::Zip)
+        .takes(&["dataId groupName namespaceId appName ids ignoreCase:b"])
+        .route(Get, "/v3/admin/cs/config/export", READ_ADMIN)
+        .route(Get, "/v3/console/cs/config/export2", READ_CONSOLE),
+    reader!(transfer::import)
+        .target(Target::ImportedConfigs)
+        .content()
+        .takes(&["%file namespaceId policy src_user"])
+        .route(Post, "/v3/admin/cs/config/import", WRITE_ADMIN)
+        .route(Post, "/v3/console/cs/config/import", WRITE_CONSOLE),
+    reader!(transfer::clone)
+        .target(Target::ClonedConfigs)
+        .takes(&["{} namespaceId targetNamespaceId policy src_user"])
+        .route(Post, "/v3/admin/cs/config/clone", WRITE_CONSOLE)
+        .route(Post, "/v3/console/cs/config/clone", WRITE_CONSOLE),
+    config!(listeners::of_config)
+        .exceeds_target()
+        .takes(&[CONFIG, "aggregation:b"])
+        .legacy(Get, "/v1/cs/configs/listener", Console, READ)
+        .route(Get, "/v3/admin/cs/config/listener", WRITE_ADMIN)
+        .route(Get, "/v3/console/cs/config/listener", READ_CONSOLE),
+    config!(listeners::of_client)
+        .exceeds_target()
+        .takes(&["ip! all:b 1/tenant 3/namespaceId"])
+        .legacy(Get, "/v1/cs/listener", Console, READ)
+        .with_resource("/v1/cs/listener")
+        .route(Get, "/v3/admin/cs/listener", READ_ADMIN)
+        .route(Get, "/v3/console/cs/config/listener/ip", READ_CONSOLE),
+    config!(listeners::delivery).exceeds_target().takes(&[CONFIG]).route(
+        Get,
+        "/v3/console/cs/config/delivery",
+        READ_CONSOLE,
+    ),
+    config!(metrics::of_clients)
+        .on("/v1/cs/metrics")
+        .exceeds_target()
+        .takes(&["ip! dataId", OWNER])
+        .legacy(Get, "/v1/cs/metrics/cluster", Admin, READ)
+        .legacy(Get, "/v1/cs/metrics/current", Admin, READ)
+        .route(Get, "/v3/admin/cs/metrics/cluster", READ_ADMIN)
+        .with_resource("/v3/admin/cs/metrics")
+        .route(Get, "/v3/admin/cs/metrics/ip", READ_ADMIN)
+        .with_resource("/v3/admin/cs/metrics"),
+    reader!(history::v1).takes(&[CONFIG, "search nid", PAGES]).legacy(
+        Get,
+        "/v1/cs/history",
+        Console,
+        READ,
+    ),
+    reader!(history::list)
+        .takes(&[CONFIG, PAGES])
+        .legacy(Get, "/v2/cs/history/list", Admin, READ)
+        .route(Get, "/v3/admin/cs/history/list", READ_ADMIN)
+        .route(Get, "/v3/console/cs/history/list", READ_CONSOLE),
+    reader!(history::row)
+        .takes(&[CONFIG, "nid!"])
+        .legacy(Get, "/v2/cs/history", Admin, READ)
+        .route(Get, "/v3/admin/cs/history", READ_ADMIN)
+        .route(Get, "/v3/console/cs/history", READ_CONSOLE),
+    reader!(history::detail)
+        .takes(&[CONFIG, "nid!"])
+        .route(Get, "/v2/cs/history/detail", READ)
+        .route(Get, "/v3/console/cs/history/detail", READ_CONSOLE),
+    reader!(history::previous)
+        .takes(&[CONFIG, "id!"])
+        .legacy(Get, "/v1/cs/history/previous", Console, READ)
+        .legacy(Get, "/v2/cs/history/previous", Admin, READ)
+        .route(Get, "/v3/admin/cs/history/previous", READ_ADMIN)
+        .route(Get, "/v3/console/cs/history/previous", READ_CONSOLE),
+    reader!(history::recent).takes(&["namespaceId opType pageSize:i"]).route(
+        Get,
+        "/v3/console/cs/history/recent",
+        READ_CONSOLE,
+    ),
+    reader!(review::review)
+        .content()
+        .effect(Effect::Read)
+        .takes(&[CONFIG, "&content! &before type baseMd5"])
+        .route(Post, "/v3/console/nacre/review", READ_CONSOLE),
+    // Searches whichever modules are enabled.
+    handler!(find::find)
+        .authenticated()
+        .exceeds_target()
+        .reads_configs()
+        .takes(&["text! namespaceId contents:b from pageSize:i"])
+        .route(Get, "/v3/console/nacre/find", READ_CONSOLE),
+    reader!(compare::compare).takes(&["namespaceId with! groupName from pageSize:i"]).route(
+        Get,
+        "/v3/console/nacre/compare",
+        READ_CONSOLE,
+    ),
+    reader!(capacity::show)
+        .on("/v1/cs/capacity")
+        .v1_format(Format::RestResult)
+        .takes(&[OWNER])
+        .legacy(Get, "/v1/cs/capacity", Admin, FREE)
+        .route(Get, "/v3/admin/cs/capacity", READ_ADMIN)
+        .with_resource("/v3/admin/cs/capacity"),
+    config!(capacity::set)
+        .on("/v1/cs/capacity")
+        .exceeds_target()
+        .v1_format(Format::RestResult)
+        .takes(&[OWNER, "quota:i maxSize:i maxAggrCount:i maxAggrSize:i"])
+        .legacy(Post, "/v1/cs/capacity", Admin, FREE)
+        .route(Post, "/v3/admin/cs/capacity", WRITE_ADMIN)
+        .with_resource("/v3/admin/cs/capacity"),
+    config!(|_, _| reply::text(StatusCode::OK, "UP")).v1_format(Format::Text).legacy(
+        Get,
+        "/v1/cs/health",
+        Admin,
+        FREE,
+    ),
+    config!(|_, input| reload_cache(input))
+        .on("/v1/cs/ops")
+        .v1_format(Format::Text)
+        .legacy(Post, "/v1/cs/ops/localCache", Admin, WRITE)
+        .route(Post, "/v3/admin/cs/ops/localCache", WRITE_ADMIN)
+        .with_resource("/v3/admin/cs/ops"),
+];
+
+/// Whether a parameter of a v1 request selects an operation on several configs.
+fn names_others(input: &Input<'_>) -> bool {
+    const OTHERS: [&str; 6] = ["import", "clone", "delType", "export", "exportV2", "ids"];
+    OTHERS.iter().any(|name| input.get(name).is_some())
+}
+
+fn is_exact(input: &Input<'_>) -> bool {
+    input.get("search") == Some("accurate")
+}
+
+/// Nacos reloads its cache from the database. Here there is no separate cache.
+fn reload_cache(input: &Input<'_>) -> Reply {
+    match input.version {
+        Version::V1 => reply::text(StatusCode::OK, "200"),
+        _ => response::result(b"\"Local cache updated from store successfully!\""),
+    }
+}

@@ -1,0 +1,366 @@
+//! The record of an operation: its handler, its routes, and what the steps before the handler
+//! need to know. The defaults are the safe ones: the permission for the route's own path, an audit
+//! record for each write, and a small body.
+
+use super::input::Input;
+use super::route::{Access, Label, Route, Verb, Version};
+use super::{Api, CONTENT_BYTES_MAX, ConsulHandler, FORM_BYTES_MAX, Facts, Outcome};
+use super::{Refused, Reply, response};
+use nacre_node::rate_limit::Point;
+use nacre_node::telemetry::histogram::HttpRequest;
+use nacre_shards::config::function_mode::Module;
+use serde_json::Value;
+use std::fmt;
+use std::pin::Pin;
+
+pub type Pending<'a> = Pin<Box<dyn Future<Output = Outcome> + 'a>>;
+pub type BoxedHandler = dyn for<'a> Fn(&'a Api, &'a Input<'a>) -> Pending<'a> + Sync;
+
+#[derive(Clone, Copy)]
+pub enum Handler {
+    /// Runs in the request's own future, without an allocation.
+    Inline(Inline),
+    /// Its state does not enlarge every request's future, which is kept while a poll is held.
+    Boxed(&'static BoxedHandler),
+    Consul(ConsulHandler),
+    /// Responds with 501 and this reason.
+    Unsupported(&'static str),
+}
+
+/// The frequent operations.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Inline {
+    InstanceList,
+    HostList,
+    Heartbeat,
+    Config(ConfigRead),
+}
+
+/// The config reads of clients.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ConfigRead {
+    /// v1: the content, or another operation that a parameter selects.
+    Get,
+    /// v2: the content in an envelope.
+    Content,
+    /// v3: the same data as the gRPC response.
+    Query,
+    Poll,
+}
+
+/// What an operation requires of its caller while authentication is on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Requirement {
+    /// The caller is always anonymous.
+    Nothing,
+    /// The handler shows no resource, or checks the permission for each one.
+    Authentication,
+    /// The route's permission for its [`Target`].
+    Permission,
+    /// An administrator's permission; a local client while authentication is off.
+    UserManagement,
+    /// As `UserManagement`, but PUT requires only authentication: users change their own password.
+    UserManagementOrOwnPassword,
+}
+
+/// The resource that a route's permission is for (`auth.md` 3.1).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Target {
+    /// The route's own path.
+    Path,
+    Named(&'static str),
+    /// In v1, `group@@service` overrides `groupName`.
+    Service,
+    /// `group@@service` overrides `groupName` in every version.
+    GroupedService,
+    ServicesOfGroup,
+    ServicesOfNamespace,
+    /// The service in `dom`.
+    Domain,
+    Config,
+    /// As `Config`, or as `ImportedConfigs` with `import=true`.
+    ConfigOrImport,
+    ImportedConfigs,
+    ClonedConfigs,
+    /// The AI resource that this parameter names; all of them if it is empty.
+    Ai(&'static str),
+}
+
+/// What a request may change, for the audit log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Effect {
+    Read,
+    /// Never submits a command.
+    Heartbeat,
+    /// May create its user.
+    Login,
+    /// A registration, which usually changes nothing durable.
+    MaybeDurable,
+    Durable,
+}
+
+/// The format of a successful response.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Format {
+    Text,
+    /// JSON without an envelope.
+    Json,
+    /// `{"code","message","data"}`, with code 0 for success.
+    Envelope,
+    /// The same, with code 200 for success.
+    RestResult,
+    Zip,
+}
+
+/// Routes of one operation. One more is a compile error.
+const ROUTES_MAX: usize = 6;
+
+/// A method and path that lead to an operation.
+#[derive(Debug, Clone, Copy)]
+struct Binding {
+    verb: Verb,
+    path: &'static str,
+    label: Label,
+    access: Access,
+    resource: Option<&'static str>,
+}
+
+#[derive(Clone, Copy)]
+pub struct Operation {
+    pub handler: Handler,
+    bindings: [Option<Binding>; ROUTES_MAX],
+    bound: usize,
+    pub requirement: Requirement,
+    pub target: Target,
+    /// A request without credentials is exempt from the requirement.
+    pub allows_anonymous: bool,
+    /// Whether a request accesses more resources than its target. The policy service is then asked
+    /// which ones the caller may access; otherwise the handler sees no others.
+    pub exceeds_target: fn(&Input<'_>) -> bool,
+    /// `None`: the method and the permission decide.
+    pub effect: Option<Effect>,
+    /// `None` if every function mode serves it.
+    pub module: Option<Module>,
+    /// If not, its paths are unknown.
+    pub is_enabled: fn(&Facts) -> bool,
+    /// The point whose rule limits its rate (`wire/plugins.md` 7.4).
+    pub point: Option<Point>,
+    /// Only clients' requests have one: a histogram for every route would take megabytes per core.
+    pub histogram: Option<HttpRequest>,
+    pub body_bytes_max: usize,
+    /// Whether its body has config contents.
+    pub has_content: bool,
+    /// Whether it waits for the read barrier, because it depends on this node's copy of configs,
+    /// their history or their quotas.
+    pub reads_configs: bool,
+    /// Whether it counts against the limit of concurrent searches.
+    pub is_search: bool,
+    /// Whether it responds although the memory budget is exhausted.
+    pub is_essential: bool,
+    /// In the notation of the OpenAPI generator, `describe`.
+    pub parameters: &'static [&'static str],
+    /// By version.
+    pub formats: [Format; 3],
+}
+
+/// Defines builder methods that set fields.
+macro_rules! setters {
+    ($($name:ident($($argument:ident: $kind:ty)?) { $($field:ident: $value:expr),+ })*) => {$(
+        pub const fn $name(self $(, $argument: $kind)?) -> Self {
+            Self { $($field: $value),+, ..self }
+        }
+    )*};
+}
+
+impl Operation {
+    pub const fn new(handler: Handler) -> Self {
+        Self {
+            handler,
+            bindings: [None; ROUTES_MAX],
+            bound: 0,
+            requirement: Requirement::Permission,
+            target: Target::Path,
+            allows_anonymous: false,
+            exceeds_target: |_| false,
+            effect: None,
+            module: None,
+            is_enabled: |_| true,
+            point: None,
+            histogram: None,
+            body_bytes_max: FORM_BYTES_MAX,
+            has_content: false,
+            reads_configs: false,
+            is_search: false,
+            is_essential: false,
+            parameters: &[],
+            formats: [Format::Json, Format::Envelope, Format::Envelope],
+        }
+    }
+
+    pub const fn inline(handler: Inline) -> Self {
+        Self::new(Handler::Inline(handler))
+    }
+
+    pub const fn unsupported(reason: &'static str) -> Self {
+        Self::new(Handler::Unsupported(reason))
+    }
+
+    setters! {
+        anonymous(is_allowed: bool) { allows_anonymous: is_allowed }
+        naming() { module: Some(Module::Naming), target: Target::Service }
+        config() { module: Some(Module::Config), target: Target::Config }
+        public() { requirement: Requirement::Nothing }
+        authenticated() { requirement: Requirement::Authentication }
+        requires(requirement: Requirement) { requirement: requirement }
+        target(target: Target) { target: target }
+        on(resource: &'static str) { target: Target::Named(resource) }
+        exceeds_target() { exceeds_target: |_| true }
+        exceeds_target_if(test: fn(&Input<'_>) -> bool) { exceeds_target: test }
+        effect(effect: Effect) { effect: Some(effect) }
+        enabled_if(test: fn(&Facts) -> bool) { is_enabled: test }
+        point(point: Point) { point: Some(point) }
+        histogram(histogram: HttpRequest) { histogram: Some(histogram) }
+        body_limit(bytes: usize) { body_bytes_max: bytes }
+        content() { body_bytes_max: CONTENT_BYTES_MAX, has_content: true }
+        reads_configs() { reads_configs: true }
+        search() { is_search: true }
+        essential() { is_essential: true }
+        takes(parameters: &'static [&'static str]) { parameters: parameters }
+        format(format: Format) { formats: [format; 3] }
+    }
+
+    pub const fn v1_format(mut self, format: Format) -> Self {
+        self.formats[0] = format;
+        self
+    }
+
+    pub const fn v2_format(mut self, format: Format) -> Self {
+        self.formats[1] = format;
+        self
+    }
+
+    /// Adds a route.
+    pub const fn route(self, verb: Verb, path: &'static str, access: Access) -> Self {
+        self.legacy(verb, path, Label::None, access)
+    }
+
+    /// Adds a v1 or v2 route, which the compatibility switch of its label turns off.
+    pub const fn legacy(
+        mut self,
+        verb: Verb,
+        path: &'static str,
+        label: Label,
+        access: Access,
+    ) -> Self {
+        self.bindings[self.bound] = Some(Binding { verb, path, label, access, resource: None });
+        self.bound += 1;
+        self
+    }
+
+    /// The last route requires the permission for this resource instead of the operation's target.
+    pub const fn with_resource(mut self, resource: &'static str) -> Self {
+        if let Some(binding) = &mut self.bindings[self.bound - 1] {
+            binding.resource = Some(resource);
+        }
+        self
+    }
+
+    pub fn routes(&'static self) -> impl Iterator<Item = Route> {
+        self.bindings.iter().flatten().map(
+            move |&Binding { verb, path, label, access, resource }| {
+                let target = resource.map_or(self.target, Target::Named);
+                Route { verb, path, label, access, target, operation: self }
+            },
+        )
+    }
+
+    /// Whether it is the long poll, which some clients repeat immediately after an error.
+    pub fn is_poll(&self) -> bool {
+        matches!(self.handler, Handler::Inline(Inline::Config(ConfigRead::Poll)))
+    }
+}
+
+impl fmt::Debug for Operation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Operation").field("requirement", &self.requirement).finish_non_exhaustive()
+    }
+}
+
+/// What a handler may return. A JSON value is sent in an envelope.
+pub(super) trait IntoOutcome {
+    fn into_outcome(self, version: Version) -> Outcome;
+}
+
+impl IntoOutcome for Reply {
+    fn into_outcome(self, _: Version) -> Outcome {
+        Ok(self)
+    }
+}
+
+impl IntoOutcome for Value {
+    fn into_outcome(self, _: Version) -> Outcome {
+        Ok(response::result(self.to_string().as_bytes()))
+    }
+}
+
+impl<T: IntoOutcome> IntoOutcome for Result<T, Refused> {
+    fn into_outcome(self, version: Version) -> Outcome {
+        self?.into_outcome(version)
+    }
+}
+
+/// An operation with a boxed handler: an `async fn(&Api, &Input)`, or `|api, input| expression`,
+/// where the expression may await.
+macro_rules! handler {
+    (|$api:pat_param, $input:pat_param| $body:expr) => {{
+        use $crate::http_api::operation::{Handler, IntoOutcome, Operation};
+        Operation::new(Handler::Boxed(&|api, input| {
+            Box::pin(async move {
+                let ($api, $input) = (api, input);
+                IntoOutcome::into_outcome($body, input.version)
+            })
+        }))
+    }};
+    ($function:path) => {
+        handler!(|api, input| $function(api, input).await)
+    };
+}
+
+/// A [`handler`] of the naming module, for the service that the request names.
+macro_rules! naming {
+    ($($handler:tt)+) => { handler!($($handler)+).naming() };
+}
+
+/// A [`handler`] of the config module, for the config that the request names.
+macro_rules! config {
+    ($($handler:tt)+) => { handler!($($handler)+).config() };
+}
+
+/// What a table of operations needs.
+pub(super) mod prelude {
+    pub(in crate::http_api) use super::{
+        Effect, Format, Operation, Target, config, handler, naming,
+    };
+    pub use crate::http_api::route::Label::{Admin, Console, Inner, Open};
+    pub use crate::http_api::route::Verb::{Any, Delete, Get, Patch, Post, Put};
+    use crate::http_api::route::{Access, Action, Scope};
+    pub use nacre_node::rate_limit::Point;
+    pub use nacre_node::telemetry::histogram::HttpRequest;
+
+    /// Nacos requires no permission; see `rights::need`.
+    pub const FREE: Access = None;
+    pub const READ: Access = Some((Action::Read, Scope::Open));
+    pub const WRITE: Access = Some((Action::Write, Scope::Open));
+    pub const READ_INNER: Access = Some((Action::Read, Scope::Inner));
+    pub const WRITE_INNER: Access = Some((Action::Write, Scope::Inner));
+    pub const READ_ADMIN: Access = Some((Action::Read, Scope::Admin));
+    pub const WRITE_ADMIN: Access = Some((Action::Write, Scope::Admin));
+    pub const READ_CONSOLE: Access = Some((Action::Read, Scope::Console));
+    pub const WRITE_CONSOLE: Access = Some((Action::Write, Scope::Console));
+
+    pub const PAGES: &str = "pageNo:i pageSize:i";
+    pub const REQUIRED_PAGES: &str = "pageNo!:i pageSize!:i";
+    pub const SERVICE: &str = "serviceName! namespaceId groupName";
+}
+
+pub(super) use {config, handler, naming};
