@@ -11,6 +11,7 @@ mod health;
 mod oidc;
 mod prometheus;
 mod proxyless;
+mod traefik_files;
 mod typed;
 
 use std::fs;

@@ -1,14 +1,22 @@
 //! Atomic replacement of files. All functions block.
 
+use rustix::fs::{AtFlags, CWD, OFlags, XattrFlags, fremovexattr, fsetxattr, getxattr, linkat};
+use rustix::io::Errno;
 use std::ffi::OsString;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write};
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
-const CANDIDATE: &str = ".nacre-new-";
-const CANDIDATE_DIGITS: usize = 8;
+const TEMPORARY: &str = ".nacre-new-";
+const TEMPORARY_DIGITS: usize = 8;
+const SUFFIX: &str = ".tmp";
 const DEFAULT_MODE: u32 = 0o640;
+
+const ACL: &str = "system.posix_acl_access";
+/// Linux' limit for any extended attribute.
+const ACL_BYTES_MAX: usize = 64 << 10;
 
 /// What is not specified is copied from the replaced file.
 #[derive(Debug, Clone, Copy)]
@@ -17,16 +25,31 @@ pub struct Attributes {
     pub owner: Option<(u32, u32)>,
 }
 
-/// A complete, synced file next to its target. Removed when dropped, unless it was committed.
-pub struct Candidate {
-    path: PathBuf,
+/// The content and the attributes that a file should get.
+pub struct Replacement {
+    pub target: PathBuf,
+    content: Vec<u8>,
+    wanted: Attributes,
+    /// Those of the replaced file.
+    old: Attributes,
+}
+
+/// A complete, synced file on the target's file system.
+pub struct Written {
+    file: File,
+    /// `None` until the commit, where the file system supports that.
+    name: Option<Temporary>,
     target: PathBuf,
 }
 
-/// A hidden file next to `target` with the same extension, which wildcards do not match.
+/// A name next to the target. Removed when dropped.
+struct Temporary(PathBuf);
+
+/// A hidden file next to `target`. Its extension differs, because some programs load hidden files.
 pub fn sibling(target: &Path, prefix: &str) -> PathBuf {
     let mut name = OsString::from(prefix);
     name.push(target.file_name().unwrap_or_default());
+    name.push(SUFFIX);
     target.with_file_name(name)
 }
 
@@ -46,53 +69,103 @@ pub fn resolve(path: &Path) -> io::Result<PathBuf> {
     }
 }
 
-fn directory(path: &Path) -> &Path {
+pub fn directory(path: &Path) -> &Path {
     path.parent().unwrap_or(path)
 }
 
-impl Candidate {
+impl Replacement {
     /// Returns `None` if the target already has this content and these attributes.
-    pub fn write(target: &Path, content: &[u8], wanted: Attributes) -> io::Result<Option<Self>> {
+    pub fn new(target: &Path, content: Vec<u8>, wanted: Attributes) -> io::Result<Option<Self>> {
         let target = resolve(target)?;
-        let old = fs::metadata(&target).ok();
-        if old.as_ref().is_some_and(|old| !old.is_file()) {
+        let metadata = fs::metadata(&target).ok();
+        if metadata.as_ref().is_some_and(|old| !old.is_file()) {
             return Err(io::Error::other("the path is not a regular file"));
         }
-        let old_mode = old.as_ref().map(|old| old.mode() & 0o777);
-        let old_owner = old.as_ref().map(|old| (old.uid(), old.gid()));
-        let (mode, owner) = (wanted.mode.or(old_mode), wanted.owner.or(old_owner));
-        if (mode, owner) == (old_mode, old_owner)
-            && old.is_some_and(|old| old.len() == content.len() as u64)
-            && fs::read(&target).is_ok_and(|old| old == content)
-        {
-            return Ok(None);
-        }
-        fs::create_dir_all(directory(&target))?;
-        let prefix = format!("{CANDIDATE}{:0CANDIDATE_DIGITS$x}.", rand::random::<u32>());
-        let path = sibling(&target, &prefix);
-        let mut file = File::options().write(true).create_new(true).mode(0o600).open(&path)?;
-        let candidate = Self { path, target };
-        file.write_all(content)?;
-        if let Some((user, group)) = owner {
+        let old = Attributes {
+            mode: metadata.as_ref().map(|old| old.mode() & 0o777),
+            owner: metadata.as_ref().map(|old| (old.uid(), old.gid())),
+        };
+        let is_equal = (wanted.mode.or(old.mode), wanted.owner.or(old.owner))
+            == (old.mode, old.owner)
+            && metadata.is_some_and(|old| old.len() == content.len() as u64)
+            && fs::read(&target).is_ok_and(|old| old == content);
+        Ok((!is_equal).then_some(Self { target, content, wanted, old }))
+    }
+
+    pub fn write(&self) -> io::Result<Written> {
+        let (target, directory) = (self.target.clone(), directory(&self.target));
+        fs::create_dir_all(directory)?;
+        let mut options = File::options();
+        options.write(true).mode(0o600);
+        let unnamed = options.clone().custom_flags(OFlags::TMPFILE.bits() as i32).open(directory);
+        let (file, name) = match unnamed.ok().filter(|file| descriptor_path(file).exists()) {
+            Some(file) => (file, None),
+            None => {
+                let path = temporary_path(&target);
+                (options.create_new(true).open(&path)?, Some(Temporary(path)))
+            }
+        };
+        self.fill(&file, Some(&target))?;
+        file.sync_all()?;
+        Ok(Written { file, name, target })
+    }
+
+    /// Gives a new file the content, the owner, the mode, and the ACL of `acl_source`.
+    pub fn fill(&self, mut file: &File, acl_source: Option<&Path>) -> io::Result<()> {
+        file.write_all(&self.content)?;
+        if let Some((user, group)) = self.wanted.owner.or(self.old.owner) {
             // Only root may keep another user as the owner, but a member may keep the group.
-            match fchown(&file, Some(user), Some(group)) {
-                Err(_) if wanted.owner.is_none() => drop(fchown(&file, None, Some(group))),
+            match fchown(file, Some(user), Some(group)) {
+                Err(_) if self.wanted.owner.is_none() => drop(fchown(file, None, Some(group))),
                 result => result?,
             }
         }
-        file.set_permissions(Permissions::from_mode(mode.unwrap_or(DEFAULT_MODE)))?;
-        file.sync_all()?;
-        Ok(Some(candidate))
+        if let Some(source) = acl_source {
+            copy_acl(source, file)
+                .map_err(|error| io::Error::other(format!("failed to copy the ACL: {error}")))?;
+        }
+        // With an ACL, the group's bits are its mask.
+        let mode = self.wanted.mode.or(self.old.mode).unwrap_or(DEFAULT_MODE);
+        file.set_permissions(Permissions::from_mode(mode))
     }
+}
 
-    pub fn path(&self) -> &Path {
-        &self.path
+fn copy_acl(source: &Path, file: &File) -> Result<(), Errno> {
+    let mut acl = vec![0; ACL_BYTES_MAX];
+    match getxattr(source, ACL, &mut acl[..]) {
+        Ok(length) => fsetxattr(file, ACL, &acl[..length], XattrFlags::empty()),
+        // The new file may have inherited the directory's default ACL.
+        Err(Errno::NODATA) => match fremovexattr(file, ACL) {
+            Err(Errno::NODATA | Errno::NOTSUP) => Ok(()),
+            result => result,
+        },
+        Err(Errno::NOENT | Errno::NOTSUP) => Ok(()),
+        Err(error) => Err(error),
     }
+}
 
+fn descriptor_path(file: &File) -> PathBuf {
+    format!("/proc/self/fd/{}", file.as_raw_fd()).into()
+}
+
+fn temporary_path(target: &Path) -> PathBuf {
+    sibling(target, &format!("{TEMPORARY}{:0TEMPORARY_DIGITS$x}.", rand::random::<u32>()))
+}
+
+impl Written {
     /// Replaces the target. Returns the directory, whose sync makes the replacement durable.
     pub fn commit(self) -> io::Result<File> {
         let directory = File::open(directory(&self.target))?;
-        fs::rename(&self.path, &self.target).map_err(|error| match error.kind() {
+        let name = match self.name {
+            Some(name) => name,
+            None => {
+                // A link cannot replace a file.
+                let path = temporary_path(&self.target);
+                linkat(CWD, descriptor_path(&self.file), CWD, &path, AtFlags::SYMLINK_FOLLOW)?;
+                Temporary(path)
+            }
+        };
+        fs::rename(&name.0, &self.target).map_err(|error| match error.kind() {
             io::ErrorKind::ResourceBusy => {
                 io::Error::other("the file is a mount point; mount its directory instead")
             }
@@ -102,20 +175,22 @@ impl Candidate {
     }
 }
 
-impl Drop for Candidate {
+impl Drop for Temporary {
     fn drop(&mut self) {
-        let _ = fs::remove_file(&self.path);
+        let _ = fs::remove_file(&self.0);
     }
 }
 
-/// Removes the candidates for `target` that a killed agent has left.
+/// Removes the temporary files for `target` that a killed agent has left.
 pub fn remove_leftovers(target: &Path) {
     let Ok(target) = resolve(target) else { return };
     let name = target.file_name().unwrap_or_default().as_encoded_bytes();
     for entry in fs::read_dir(directory(&target)).into_iter().flatten().flatten() {
         let other = entry.file_name();
-        let rest = other.as_encoded_bytes().strip_prefix(CANDIDATE.as_bytes());
-        if rest.and_then(|rest| rest.get(CANDIDATE_DIGITS + 1..)) == Some(name) {
+        let rest = other.as_encoded_bytes().strip_prefix(TEMPORARY.as_bytes());
+        let suffix = rest.and_then(|rest| rest.get(TEMPORARY_DIGITS + 1..)?.strip_prefix(name));
+        // Release 0.1.0c wrote no suffix.
+        if suffix.is_some_and(|suffix| suffix.is_empty() || suffix == SUFFIX.as_bytes()) {
             let _ = fs::remove_file(entry.path());
         }
     }

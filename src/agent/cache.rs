@@ -1,12 +1,12 @@
 //! The disk cache. README.md describes the format.
 
 use crate::LOG;
-use crate::atomic::{self, Attributes, Candidate};
+use crate::atomic::{self, Attributes, Replacement};
 use crate::backoff::Backoff;
 use crate::context::Context;
 use crate::report::Component;
 use crate::settings::connection::{Connection, Login};
-use crate::store::{Config, Entry, Instance, Key, Slot, Values};
+use crate::store::{Config, Entry, Instance, Key, Slot, Source, Values};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -118,7 +118,9 @@ fn read(path: &Path, own: &Origin) -> Result<Snapshot<Option<Config>, Vec<Instan
 fn restore<T>(slots: &BTreeMap<Key, Slot<T>>, mut values: BTreeMap<String, T>) {
     for (key, slot) in slots {
         let value = values.remove(&key.to_string());
-        slot.send_replace(value.map(|value| Entry { value: Rc::new(value), is_cached: true }));
+        slot.send_replace(
+            value.map(|value| Entry { value: Rc::new(value), source: Source::Cache }),
+        );
     }
 }
 
@@ -149,7 +151,8 @@ pub async fn save(context: &Context) -> bool {
         let content = [header(&body).as_bytes(), &body].concat();
         let owner = (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
         let attributes = Attributes { mode: Some(0o600), owner: Some(owner) };
-        Candidate::write(&path, &content, attributes)?.map_or(Ok(()), |it| it.commit()?.sync_all())
+        Replacement::new(&path, content, attributes)?
+            .map_or(Ok(()), |it| it.write()?.commit()?.sync_all())
     };
     let result = atomic::unblock(write).await;
     match &result {
@@ -160,7 +163,7 @@ pub async fn save(context: &Context) -> bool {
 }
 
 /// The inputs of files and of the environment are stored as they were last accepted, so that the
-/// application can start without a server although they have become invalid or were deleted.
+/// application can start although they have become invalid or were deleted.
 fn encode(context: &Context) -> serde_json::Result<Vec<u8>> {
     let (settings, store) = (&context.settings, &context.store);
     let (config_inputs, service_inputs) = (settings.config_inputs(), settings.service_inputs());

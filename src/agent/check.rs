@@ -18,6 +18,26 @@ use std::process::Stdio;
 use std::rc::Rc;
 use tokio::time::{sleep, timeout};
 
+/// The statuses with which a response reports a failure, in lower case and without separators.
+const DOWN: [&str; 16] = [
+    "critical",
+    "dead",
+    "down",
+    "error",
+    "fail",
+    "failed",
+    "failing",
+    "failure",
+    "notok",
+    "notready",
+    "notserving",
+    "outofservice",
+    "red",
+    "shuttingdown",
+    "unavailable",
+    "unhealthy",
+];
+
 #[derive(Debug, thiserror::Error)]
 enum CheckError {
     #[error(transparent)]
@@ -30,8 +50,10 @@ enum CheckError {
     Command(#[from] CommandError),
     #[error("HTTP status {0}")]
     HttpStatus(StatusCode),
-    #[error("the response's status is not {0}")]
-    Status(&'static str),
+    #[error("the response reports the status {0}")]
+    Down(String),
+    #[error("the response's status is not SERVING")]
+    NotServing,
     #[error("the check timed out")]
     Timeout,
 }
@@ -101,10 +123,17 @@ async fn check_http(context: &Context, endpoint: &Endpoint) -> Result<(), CheckE
     if !status.is_success() {
         return Err(CheckError::HttpStatus(status));
     }
-    let body: Value = serde_json::from_slice(&body).unwrap_or_default();
-    match body["status"].as_str() {
-        Some(status) if !status.eq_ignore_ascii_case("UP") => Err(CheckError::Status("UP")),
-        _ => Ok(()),
+    let status = match serde_json::from_slice(&body) {
+        Ok(Value::Object(members)) => {
+            let member = members.iter().find(|(name, _)| name.eq_ignore_ascii_case("status"));
+            member.and_then(|(_, value)| value.as_str()).unwrap_or_default().to_owned()
+        }
+        _ => String::from_utf8_lossy(&body).into_owned(),
+    };
+    let word = status.replace(|it: char| !it.is_alphanumeric(), "").to_ascii_lowercase();
+    match DOWN.contains(&&*word) {
+        true => Err(CheckError::Down(format!("{:.32}", status.trim()))),
+        false => Ok(()),
     }
 }
 
@@ -121,6 +150,6 @@ async fn check_grpc(endpoint: &Endpoint) -> Result<(), CheckError> {
     let response = grpc::call_once(stream, options, HEALTH_CHECK, &request).await?;
     match HealthCheckResponse::decode(response).map(|response| response.status()) {
         Ok(ServingStatus::Serving) => Ok(()),
-        _ => Err(CheckError::Status("SERVING")),
+        _ => Err(CheckError::NotServing),
     }
 }

@@ -1,18 +1,18 @@
 //! Runs the application as a child process.
 
-use crate::LOG;
+mod environment;
+
 use crate::context::{Context, FileState, set, until};
 use crate::error::Error;
-use crate::limits::ENVIRONMENT_BYTES_MAX;
 use crate::process::{self, Process};
 use crate::report::{Component, Event, Limit};
 use crate::settings::Child;
 use crate::settings::value::OnChange;
 use crate::signals::Signals;
-use crate::store::{self, Key};
-use crate::{properties, registration};
+use crate::store::{self, Key, Source, Values};
+use crate::{LOG, registration};
+use environment::{Environment, EnvironmentError};
 use rustix::process::Signal;
-use std::collections::BTreeMap;
 use std::future::pending;
 use std::io::{self, IsTerminal};
 use std::os::unix::process::ExitStatusExt;
@@ -22,8 +22,6 @@ use tokio::time::{sleep, timeout};
 
 /// No event reports that a process has installed a handler, or that its group has become empty.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-
-type Environment = BTreeMap<String, String>;
 
 /// Runs the child until it exits or the agent is stopped. Returns the agent's exit code.
 pub async fn supervise(context: &Context, child: &Child, signals: &Signals) -> Result<u8, Error> {
@@ -69,12 +67,14 @@ async fn prerequisites(context: &Context, child: &Child) -> Environment {
     let mut changes = context.store.changes.subscribe();
     if let Some(slot) = child.env.as_ref().map(|key| &context.store.configs[key]) {
         tokio::select! {
-            () = until(slot, |entry| entry.as_ref().is_some_and(|entry| !entry.is_cached)) => {}
+            () = until(slot, |it| it.as_ref().is_some_and(|it| it.source != Source::Cache)) => {}
             () = until(&context.may_fall_back, |may| *may) => {}
         }
     }
+    // A deleted or invalid config must not be worse than no server at all.
+    let accepted = || variables(&context.store.accepted.borrow(), child.env.as_ref()?, child).ok();
     loop {
-        if let Some(environment) = current_environment(context, child) {
+        if let Some(environment) = current_environment(context, child).or_else(accepted) {
             return environment;
         }
         let _ = changes.changed().await;
@@ -84,37 +84,29 @@ async fn prerequisites(context: &Context, child: &Child) -> Environment {
 /// Reports why there is none.
 fn current_environment(context: &Context, child: &Child) -> Option<Environment> {
     let Some(key) = &child.env else { return Some(Environment::new()) };
-    let result = variables(context, key, &child.env_prefix);
+    let values = context.store.values([key], []);
+    let result = variables(&values, key, child);
     match &result {
         Ok(_) => {
             context.report.clear(Component::Environment, &key.to_string());
-            if !store::is_cached(&context.store.configs[key]) {
-                context.store.accept(context.store.values([key], []));
+            if store::source(&context.store.configs[key]) != Some(Source::Cache) {
+                context.store.accept(values);
             }
         }
-        Err(error) => context.report.fail(Component::Environment, &key.to_string(), error),
+        Err(error) => {
+            if matches!(error, EnvironmentError::TooLarge) {
+                context.report.limit(Limit::EnvironmentBytes);
+            }
+            context.report.fail(Component::Environment, &key.to_string(), error);
+        }
     }
     result.ok()
 }
 
-/// The prefix keeps the config's authors from setting `PATH` or `LD_PRELOAD`.
-fn variables(context: &Context, key: &Key, prefix: &str) -> Result<Environment, &'static str> {
-    let config = store::get(&context.store.configs[key]).ok_or("no server has sent it yet")?;
-    let config = config.as_ref().as_ref().ok_or("the config does not exist")?;
-    let upper = |it: char| if it.is_ascii_alphanumeric() { it.to_ascii_uppercase() } else { '_' };
-    let name = |key: &str| prefix.chars().chain(key.chars().map(upper)).collect::<String>();
-    let properties = properties::parse(&config.content).into_iter();
-    let variables: Environment = properties.map(|(key, value)| (name(&key), value)).collect();
-    // Checked here, because a restart would stop the old child before the new one fails to start.
-    let bytes: usize = variables.iter().map(|(name, value)| name.len() + value.len() + 2).sum();
-    if bytes > ENVIRONMENT_BYTES_MAX {
-        context.report.limit(Limit::EnvironmentBytes);
-        return Err("the variables exceed 128 KiB");
-    }
-    if variables.iter().any(|(name, value)| name.is_empty() || value.contains('\0')) {
-        return Err("a key is empty, or a value contains a NUL character");
-    }
-    Ok(variables)
+fn variables(values: &Values, key: &Key, child: &Child) -> Result<Environment, EnvironmentError> {
+    let config = values.configs.get(key).ok_or(EnvironmentError::Unknown)?;
+    let config = config.as_ref().as_ref().ok_or(EnvironmentError::Deleted)?;
+    environment::variables(&key.name, config, &child.env_prefix)
 }
 
 fn start(context: &Context, child: &Child, environment: &Environment) -> Result<Process, Error> {

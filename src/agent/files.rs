@@ -1,32 +1,30 @@
-//! Keeps files up to date: debounce, render, validate, replace, reload.
+//! Keeps files up to date: one task for each debounces changes and retries failures.
 
 pub mod reload;
 pub mod render;
+mod staging;
 pub mod template;
+mod writer;
 
-use crate::atomic::{self, Candidate};
+use crate::atomic;
 use crate::backoff::Backoff;
 use crate::context::{Context, FileState};
-use crate::process;
-use crate::report::{Component, Event};
-use crate::settings::file::File;
+use crate::report::Component;
 use reload::Reloader;
 use render::FileError;
-use std::ffi::OsStr;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
-
-/// The variable with the candidate's path. As a whole argument, `$NACRE_FILE` is replaced too.
-const CANDIDATE_VARIABLE: &str = "NACRE_FILE";
+use writer::Writer;
 
 /// Starts a task for each file and for each distinct reload command.
 pub fn start(context: &Rc<Context>) -> Vec<Rc<Reloader>> {
     let mut reloaders: Vec<Rc<Reloader>> = Vec::new();
     for (index, file) in context.settings.files.iter().enumerate() {
         atomic::remove_leftovers(&file.path);
+        staging::remove_leftovers(&file.path);
         let reloader = file.reload.as_ref().map(|command| {
             reloaders.iter().find(|it| it.command == *command).cloned().unwrap_or_else(|| {
                 let subject = file.path.display().to_string();
@@ -36,11 +34,13 @@ pub fn start(context: &Rc<Context>) -> Vec<Rc<Reloader>> {
                 reloader
             })
         });
-        let is_due = *context.is_active.borrow() && reload::marker(&file.path).exists();
+        let is_due = reload::is_due(&file.path) && *context.is_active.borrow();
         if let Some(reloader) = reloader.as_ref().filter(|_| is_due) {
             reloader.request(&file.path);
         }
         let changes = Rc::new(Notify::new());
+        // The first update compares the file with the cache, before a server has responded.
+        changes.notify_one();
         forward(context.may_fall_back.subscribe(), &changes);
         for (_, key) in &file.configs {
             forward(context.store.configs[key].subscribe(), &changes);
@@ -70,15 +70,16 @@ async fn maintain(
 ) {
     let (file, reloader) = (&context.settings.files[index], reloader.as_deref());
     let (subject, mut backoff) = (file.path.display().to_string(), Backoff::long());
-    let mut retry_delay = Duration::MAX;
+    let (mut writer, mut retry_delay) = (Writer::new(&context, file, reloader), Duration::MAX);
     loop {
         let has_changed = timeout(retry_delay, changes.notified()).await.is_ok();
         let _update = reloader.map(Reloader::begin_update);
-        if has_changed && context.files.borrow()[index] != FileState::Pending {
+        let previous = context.files.borrow()[index];
+        if has_changed && previous != FileState::Pending {
             debounce(&context, &changes).await;
         }
         retry_delay = Duration::MAX;
-        let state = match update(&context, file, reloader).await {
+        let state = match writer.update().await {
             Ok(FileState::Pending) => continue,
             Ok(state) => {
                 context.report.clear(Component::File, &subject);
@@ -90,8 +91,18 @@ async fn maintain(
                 if matches!(error, FileError::Io(_) | FileError::Validation(_)) {
                     retry_delay = backoff.next_delay();
                 }
-                context.report.fail(Component::File, &subject, error);
-                if file.path.exists() { FileState::Stale } else { FileState::Pending }
+                context.report.fail(Component::File, &subject, &error);
+                // Deleted or invalid data must not be worse than no server at all.
+                let is_starting = matches!(previous, FileState::Pending | FileState::Cached);
+                let falls_back =
+                    !matches!(error, FileError::Io(_)) && (is_starting || !file.path.exists());
+                if falls_back && writer.fall_back().await.is_ok() {
+                    FileState::Cached
+                } else if file.path.exists() {
+                    FileState::Stale
+                } else {
+                    FileState::Pending
+                }
             }
         };
         context.files.send_modify(|states| states[index] = state);
@@ -108,59 +119,4 @@ async fn debounce(context: &Context, changes: &Notify) {
             () = sleep(context.settings.debounce_max) => {}
         }
     }
-}
-
-async fn update(
-    context: &Context,
-    file: &File,
-    reloader: Option<&Reloader>,
-) -> Result<FileState, FileError> {
-    let uses_cache = render::uses_cache(context, file);
-    if uses_cache && !*context.may_fall_back.borrow() {
-        return Ok(FileState::Pending);
-    }
-    // The cache is written after the files, so it may be older than they are.
-    if uses_cache && file.path.exists() {
-        return Ok(FileState::Cached);
-    }
-    let (configs, services) = (file.configs.iter(), file.services.iter());
-    let inputs = context.store.values(configs.map(|it| &it.1), services.map(|it| &it.1));
-    let content = render::content(context, file).await?;
-    let (path, attributes) = (file.path.clone(), file.attributes);
-    let candidate = atomic::unblock(move || Candidate::write(&path, &content, attributes)).await?;
-    if let Some(candidate) = candidate {
-        validate(context, file, &candidate).await?;
-        // A child that is about to start reads the file anyway.
-        let reloader =
-            reloader.filter(|_| context.settings.child.is_none() || *context.is_active.borrow());
-        // No await until the request: the reloader must not remove this marker.
-        if reloader.is_some() {
-            std::fs::write(reload::marker(&file.path), "")?;
-        }
-        let directory = candidate.commit()?;
-        if let Some(reloader) = reloader {
-            reloader.request(&file.path);
-        }
-        context.replacements.send_replace(());
-        context.report.event(Event::FileWritten, &file.path.display().to_string());
-        atomic::unblock(move || directory.sync_all()).await?;
-    }
-    if uses_cache {
-        return Ok(FileState::Cached);
-    }
-    context.store.accept(inputs);
-    Ok(FileState::Current)
-}
-
-async fn validate(context: &Context, file: &File, candidate: &Candidate) -> Result<(), FileError> {
-    let Some(line) = &file.validate else { return Ok(()) };
-    let path = candidate.path().as_os_str();
-    let arguments = line.0.iter().map(|argument| match argument.strip_prefix('$') {
-        Some(CANDIDATE_VARIABLE) => path,
-        _ => OsStr::new(argument),
-    });
-    let mut command = process::command(&arguments.collect::<Vec<_>>());
-    command.env(CANDIDATE_VARIABLE, path);
-    let limit = context.settings.command_timeout;
-    Ok(context.processes.run(&mut command, limit, &context.report).await?)
 }

@@ -27,6 +27,7 @@ mod settings;
 mod signals;
 mod store;
 mod watch;
+mod yaml;
 
 pub use error::Error;
 pub use log::LogWriter;

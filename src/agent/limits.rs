@@ -30,5 +30,11 @@ pub const REDIS_SUBSCRIPTIONS_MAX: usize = 256;
 /// The variables from a config. Linux accepts this much under any stack limit.
 pub const ENVIRONMENT_BYTES_MAX: usize = 128 << 10;
 
+/// The YAML or JSON config that they come from, which is parsed on the main thread.
+pub const ENVIRONMENT_DOCUMENT_BYTES_MAX: usize = 1 << 20;
+
+/// The nesting of a YAML config. The parser is recursive.
+pub const YAML_DEPTH_MAX: usize = 32;
+
 /// Log lines that wait for standard error.
 pub const LOG_LINES_MAX: usize = 256;

@@ -59,6 +59,7 @@ label! {
 
 label! {
     Limit {
+        Watches: "watches",
         MessageBytes: "message_bytes",
         ResponseBytes: "response_bytes",
         Template: "template",
@@ -74,7 +75,7 @@ label! {
 
 #[derive(Default)]
 pub struct Report {
-    /// Subjects come from the settings, so their number is bounded.
+    /// Subjects come from the settings and the watches, so their number is bounded.
     problems: RefCell<BTreeMap<(Component, String), String>>,
     errors: Family<Labels, Counter>,
     events: Family<Labels, Counter>,
@@ -92,9 +93,14 @@ impl Report {
     }
 
     pub fn clear(&self, component: Component, subject: &str) {
-        if self.problems.borrow_mut().remove(&(component, subject.to_owned())).is_some() {
+        if self.remove(component, subject) {
             tracing::info!(target: LOG, component = component.name(), subject, "recovered");
         }
+    }
+
+    /// Drops a problem without a log line. Returns whether it existed.
+    pub fn remove(&self, component: Component, subject: &str) -> bool {
+        self.problems.borrow_mut().remove(&(component, subject.to_owned())).is_some()
     }
 
     /// Drops the problems of a component that no longer matter.

@@ -6,6 +6,7 @@ use crate::files::render::{self, FileError};
 use crate::settings::Settings;
 use crate::settings::options::Options;
 use crate::signals::Signals;
+use crate::store::Source;
 use crate::{LOG, atomic, cache, check, child, files, local, log, registration, watch};
 use std::io::{self, Write};
 use std::rc::Rc;
@@ -142,8 +143,8 @@ async fn print_files(context: &Context) -> Result<(), Error> {
     let (files, mut changes) = (&context.settings.files, context.store.changes.subscribe());
     for file in files {
         let content = loop {
-            if !render::uses_cache(context, file) {
-                match render::content(context, file).await {
+            if render::source(context, file) != Source::Cache {
+                match render::content(context, file, &render::inputs(context, file)).await {
                     Err(FileError::Unknown(_)) => {}
                     result => break result,
                 }

@@ -1,8 +1,9 @@
 //! Validates the flags, the environment and the settings file, and applies the defaults.
 
 pub mod connection;
+mod document;
 pub mod file;
-mod input;
+pub mod input;
 pub mod options;
 pub mod service;
 pub mod value;
@@ -17,12 +18,13 @@ use rustix::process::Signal;
 use service::Service;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 use value::{Name, OnChange};
 
 const ONCE_TIMEOUT: Duration = Duration::from_secs(30);
+const RETAIN_INSTANCES: Duration = Duration::from_secs(15 * 60);
 
 pub struct Settings {
     pub connection: Rc<Connection>,
@@ -30,6 +32,8 @@ pub struct Settings {
     pub once: Option<Duration>,
     pub is_dry_run: bool,
     pub cache: Option<PathBuf>,
+    /// How long the last list of a service outlives a server's loss of it.
+    pub retain_instances: Duration,
     pub services: Vec<Service>,
     pub drain: Duration,
     pub keeps_registered: bool,
@@ -68,7 +72,7 @@ impl Settings {
         connection::apply_environment(&mut options.connection);
         options.namespace = options.namespace.or_else(|| connection::variable("NACRE_NAMESPACE"));
         if let Some(path) = options.settings.clone() {
-            options.merge(parse(&path)?);
+            options.merge(document::parse(&path)?);
         }
         let group = options.group.as_deref().unwrap_or("DEFAULT_GROUP");
         let debounce = options.debounce.map_or(Duration::from_millis(200), |it| it.0);
@@ -77,6 +81,7 @@ impl Settings {
             once: options.once.map(|it| it.0).or(options.dry_run.then_some(ONCE_TIMEOUT)),
             is_dry_run: options.dry_run,
             cache: options.cache.clone(),
+            retain_instances: options.retain_instances.map_or(RETAIN_INSTANCES, |it| it.0),
             services: services(&options, group)?,
             drain: options.drain.map_or(Duration::from_secs(5), |it| it.0),
             keeps_registered: options.keep_registered,
@@ -139,19 +144,6 @@ impl Settings {
     pub fn watched_services(&self) -> BTreeSet<&Key> {
         self.service_inputs().into_iter().chain(&self.local.services).collect()
     }
-}
-
-fn parse(path: &Path) -> Result<Options, String> {
-    let options = serde_saphyr::options! { with_snippet: false };
-    serde_saphyr::from_str_with_options(&input::text(path)?, options).map_err(|error| {
-        let (line, text) = (error.location().map_or(1, |it| it.line()), error.to_string());
-        // The library's remedies refer to its own API.
-        let reason = match text.split(" at line ").next().unwrap_or_default() {
-            reason if reason.contains("from_str_multiple") => "expected one document; remove ---",
-            reason => reason.split(", set DuplicateKeyPolicy").next().unwrap_or_default(),
-        };
-        format!("{}:{line}: {reason}", path.display())
-    })
 }
 
 /// Prefixes an error with a line of the settings file.
@@ -220,11 +212,16 @@ fn local(options: &Options, group: &str) -> Result<Local, String> {
     if zone.len() > 126 || !zone.split('.').all(is_label) {
         return Err("invalid `dns-zone`: expected a domain, such as nacos.example.com".into());
     }
+    let (groups, services): (BTreeSet<_>, _) =
+        keys(&options.watch).into_iter().partition(Key::is_group);
+    if !groups.is_empty() && options.template.is_empty() {
+        return Err("`watch`: only templates take `*`; list each service of the local ports".into());
+    }
     Ok(Local {
         configs,
-        services: keys(&options.watch),
+        services,
         http: options.http.map(|it| it.0),
-        status: options.status,
+        status: options.status.map(|it| it.0),
         dns: options.dns.map(|it| it.0),
         dns_zone: zone.to_ascii_lowercase(),
         redis: options.redis.map(|it| it.0),

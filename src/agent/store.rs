@@ -16,6 +16,13 @@ pub struct Key {
     pub name: String,
 }
 
+impl Key {
+    /// Whether the key of a service stands for all services of its group.
+    pub fn is_group(&self) -> bool {
+        self.name == "*"
+    }
+}
+
 impl fmt::Display for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}@@{}", self.group, self.name)
@@ -31,6 +38,9 @@ pub struct Config {
 
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub struct Instance {
+    /// Set only in the list of a whole group, which is sorted by it.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub service: String,
     pub ip: String,
     pub port: u16,
     pub cluster: String,
@@ -44,6 +54,7 @@ pub struct Instance {
 pub fn instances(received: Vec<naming::Instance>) -> Vec<Instance> {
     let convert = |it: naming::Instance| {
         Some(Instance {
+            service: String::new(),
             port: it.port.try_into().ok().filter(|_| it.enabled != Some(false))?,
             ip: it.ip,
             cluster: it.cluster,
@@ -68,14 +79,22 @@ pub fn routable(instances: &[Instance]) -> Vec<&Instance> {
     let is_valid = |it: &&Instance| it.port > 0 && !it.ip.is_empty() && it.ip.bytes().all(is_host);
     let mut routable: Vec<_> =
         instances.iter().filter(is_valid).filter(|it| it.healthy && it.weight > 0.0).collect();
-    routable.dedup_by(|a, b| (&a.ip, a.port) == (&b.ip, b.port));
+    routable.dedup_by(|a, b| (&a.ip, a.port, &a.service) == (&b.ip, b.port, &b.service));
     routable
+}
+
+/// Where a value comes from, from the least to the most reliable.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Source {
+    Cache,
+    /// A server that cannot confirm that it is current.
+    Unconfirmed,
+    Confirmed,
 }
 
 pub struct Entry<T> {
     pub value: Rc<T>,
-    /// The value comes from the disk cache, and no server has confirmed it.
-    pub is_cached: bool,
+    pub source: Source,
 }
 
 /// `None` until a server or the cache has provided a value. A failure never resets it.
@@ -85,12 +104,12 @@ pub fn get<T>(slot: &Slot<T>) -> Option<Rc<T>> {
     slot.borrow().as_ref().map(|entry| entry.value.clone())
 }
 
-pub fn is_cached<T>(slot: &Slot<T>) -> bool {
-    slot.borrow().as_ref().is_some_and(|entry| entry.is_cached)
+pub fn source<T>(slot: &Slot<T>) -> Option<Source> {
+    slot.borrow().as_ref().map(|entry| entry.source)
 }
 
 /// Values of configs and services.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Values {
     pub configs: BTreeMap<Key, Rc<Option<Config>>>,
     pub services: BTreeMap<Key, Rc<Vec<Instance>>>,
@@ -104,6 +123,8 @@ pub struct Store {
     pub accepted: RefCell<Values>,
     /// Signals a change of any slot, or of the accepted values.
     pub changes: watch::Sender<()>,
+    /// All watches, including those of the services of a group.
+    pub watches: Cell<usize>,
     /// Watches that have received the current state on a stream that is still open.
     pub live_watches: Cell<usize>,
     /// When all watches were last live. Only used to report the age.
@@ -120,15 +141,16 @@ impl Store {
             services: services.into_iter().map(|key| (key.clone(), Slot::new(None))).collect(),
             accepted: RefCell::default(),
             changes: watch::Sender::new(()),
+            watches: Cell::new(0),
             live_watches: Cell::new(0),
             current_at_unix_ms: Cell::new(None),
         }
     }
 
     /// Stores a value from a server.
-    pub fn update<T: PartialEq>(&self, slot: &Slot<T>, value: T) {
-        if is_cached(slot) || get(slot).as_deref() != Some(&value) {
-            slot.send_replace(Some(Entry { value: Rc::new(value), is_cached: false }));
+    pub fn update<T: PartialEq>(&self, slot: &Slot<T>, value: T, from: Source) {
+        if source(slot) != Some(from) || get(slot).as_deref() != Some(&value) {
+            slot.send_replace(Some(Entry { value: Rc::new(value), source: from }));
             self.changes.send_replace(());
         }
     }
@@ -147,6 +169,16 @@ impl Store {
         }
     }
 
+    /// Whether no `current` value can be older than in `base`: each is confirmed or equal.
+    pub fn supersedes(&self, current: &Values, base: &Values) -> bool {
+        let confirmed = Some(Source::Confirmed);
+        current.configs.iter().all(|(key, value)| {
+            source(&self.configs[key]) == confirmed || base.configs.get(key) == Some(value)
+        }) && current.services.iter().all(|(key, value)| {
+            source(&self.services[key]) == confirmed || base.services.get(key) == Some(value)
+        })
+    }
+
     pub fn accept(&self, values: Values) {
         let mut accepted = self.accepted.borrow_mut();
         accepted.configs.extend(values.configs);
@@ -155,7 +187,7 @@ impl Store {
     }
 
     pub fn is_live(&self) -> bool {
-        self.live_watches.get() == self.configs.len() + self.services.len()
+        self.live_watches.get() == self.watches.get()
     }
 
     pub fn current_at_unix_ms(&self) -> Option<u64> {

@@ -4,6 +4,7 @@ use crate::agent::support::{
     assert_contains, children, delete, is_root, listed, publish, start, wait_listed,
 };
 use nacre_testkit::agent::{APPLICATION, send_signal};
+use nacre_testkit::http;
 use nacre_testkit::server::free_port;
 use nacre_testkit::skip::has_programs;
 use nacre_testkit::wait::until;
@@ -99,6 +100,54 @@ fn a_changed_environment_restarts_the_child() {
     home.wait_for("seen", "1 /nowhere\n2\n");
     assert_contains(&agent.log(), "deregistered");
     agent.wait_status("/services/0/registered", true);
+}
+
+#[test]
+fn the_environment_is_read_in_the_format_of_its_config() {
+    let (server, home) = start();
+    let publish_as = |data_id: &str, kind: &str, content: &str| {
+        let form = [("dataId", data_id), ("group", "g"), ("type", kind), ("content", content)];
+        http::request(&server, "POST", "/nacos/v1/cs/configs").form(&form).send_ok();
+        home.start(&format!("--env g@@{data_id} -- env"))
+    };
+    let yaml = "# \u{e4}\na: &a {v: 1.10, on: no}\nb:\n  <<: *a\n  l: [007, 'x y', true]\n  n:\n";
+    for (data_id, kind, content, expected) in [
+        (
+            "a",
+            "yaml",
+            yaml,
+            "A_ON=no A_V=1.10 B_L_0=007 B_L_1=x y B_L_2=true B_N= B_ON=no B_V=1.10",
+        ),
+        ("b.yml", "text", "\u{feff}db:\n  port: 0x1F\n  80: a", "DB_80=a DB_PORT=0x1F"),
+        (
+            "c",
+            "json",
+            "{\n\t\"a\": {\"b\":[1e3, \"\\ud83d\\ude00\"]}}",
+            "A_B_0=1e3 A_B_1=\u{1f600}",
+        ),
+        ("d", "text", "a: [1]\nb.c: 2", "A=[1] B_C=2"),
+    ] {
+        let mut agent = publish_as(data_id, kind, content);
+        agent.exits(0);
+        let output = agent.stdout();
+        let mut seen: Vec<_> = output.lines().filter_map(|it| it.strip_prefix("APP_")).collect();
+        seen.sort_unstable();
+        assert_eq!(seen.join(" "), expected);
+    }
+    let deep = format!("a: {}{}", "[".repeat(40), "]".repeat(40));
+    for (data_id, kind, content, problem) in [
+        ("e", "xml", "<a>secret</a>", "expected properties, yaml or json"),
+        ("f", "text", "db:\n  url: secret", "set the config's type"),
+        ("g", "yaml", "a: secret\n---\na: 2", "expected one document"),
+        ("h", "yaml", "- secret", "expected keys with values"),
+        ("i", "yaml", &deep, "too deeply nested"),
+        ("j", "yaml", &format!("a: {}", "x".repeat(128 << 10)), "exceed 128 KiB"),
+    ] {
+        let agent = publish_as(data_id, kind, content);
+        agent.wait_problem(problem);
+        assert_eq!(agent.events("child_started"), 0);
+        assert!(!agent.log().contains("secret"));
+    }
 }
 
 #[test]

@@ -133,6 +133,19 @@ fn the_most_watches_and_instances_fit_on_one_connection() {
 }
 
 #[test]
+fn a_disabled_module_is_named() {
+    for (mode, flags, disabled) in [
+        ("naming", "--file a=a", "config"),
+        ("config", "--service a --port 1 --check none --timeout 1s --drain 0", "naming"),
+    ] {
+        let server = Server::start_with(&["-D", &format!("nacos.functionMode={mode}")]);
+        let mut agent = Home::new(&server.address()).start(flags);
+        agent.wait_problem(&format!("the server's {disabled} module is disabled"));
+        agent.kill();
+    }
+}
+
+#[test]
 fn an_oversized_message_is_rejected() {
     let port = free_port();
     let _server = GrpcServer::on_port(port + 1_000, |path, _| match path.ends_with("/Check") {

@@ -5,9 +5,11 @@ use crate::agent::support::{
 };
 use nacre_testkit::server::Server;
 use nacre_testkit::wait::until;
+use rustix::fs::{XattrFlags, getxattr, setxattr};
 use rustix::process::Signal;
 use std::fs;
 use std::os::unix::fs::{MetadataExt, symlink};
+use std::path::PathBuf;
 use std::time::Instant;
 
 /// Runs until the test removes the file `hold`, or its directory.
@@ -50,6 +52,63 @@ fn a_reader_never_sees_a_partial_file_when_the_agent_is_killed() {
     reader.finish();
     assert_eq!(home.read("a"), content(9));
     assert_eq!(names(&home), ["a", "began", "hold"]);
+}
+
+#[test]
+fn a_candidate_is_outside_the_directory_and_has_its_neighbours() {
+    let (server, home) = start();
+    publish(&server, "a", "new");
+    home.write("a.yaml", "old");
+    home.write("hold", "included");
+    let copy = "echo $NACRE_FILE >path; cat $NACRE_FILE $(dirname $NACRE_FILE)/hold >seen";
+    let mut agent = home.start(&format!("--file a=a.yaml --validate '{copy}; {HANG}'"));
+    until("the validation begins", || home.path("began").exists());
+    assert_eq!(names(&home), ["a.yaml", "began", "hold", "path", "seen"]);
+    assert_eq!(home.read("seen"), "newincluded");
+    let candidate = PathBuf::from(home.read("path").trim());
+    let directory = candidate.parent().unwrap();
+    assert!(candidate.ends_with("a.yaml") && !candidate.starts_with(home.path("")));
+    assert_eq!(fs::metadata(directory).unwrap().mode() & 0o777, 0o700);
+    agent.kill();
+
+    // What a killed agent of the last release leaves.
+    home.write(".nacre-new-0123abcd.a.yaml", "new");
+    home.write(".nacre-reload.a.yaml", "");
+    publish(&server, "a", "old");
+    home.start("--file a=a.yaml --once --reload 'rm began path seen'").exits(0);
+    assert_eq!(names(&home), ["a.yaml", "hold"]);
+    assert!(!directory.exists());
+
+    publish(&server, "a", "new");
+    home.start("--file a=a.yaml --reload false").wait_problem("exit status: 1");
+    assert_eq!(names(&home), [".nacre-reload.a.yaml.tmp", "a.yaml", "hold"]);
+}
+
+#[test]
+fn a_replaced_file_keeps_its_acl_and_inherits_none() {
+    const ACCESS: &str = "system.posix_acl_access";
+    let (server, home) = start();
+    publish(&server, "a", "new");
+    // Version 2, then tag, permissions and ID: u::rw-,u:4001:r--,g::---,m::r--,o::---
+    let entries = [(1_u16, 6_u16, !0_u32), (2, 4, 4001), (4, 0, !0), (16, 4, !0), (32, 0, !0)];
+    let mut acl = 2_u32.to_le_bytes().to_vec();
+    for (tag, permissions, id) in entries {
+        acl.extend(
+            [&tag.to_le_bytes()[..], &permissions.to_le_bytes(), &id.to_le_bytes()].concat(),
+        );
+    }
+    home.write("with", "old");
+    fs::create_dir(home.path("d")).unwrap();
+    home.write("d/without", "old");
+    setxattr(home.path("with"), ACCESS, &acl, XattrFlags::empty()).unwrap();
+    setxattr(home.path("d"), "system.posix_acl_default", &acl, XattrFlags::empty()).unwrap();
+    home.start("--file a=with --file a=d/without --once").exits(0);
+    let read = |name| {
+        assert_eq!(home.read(name), "new");
+        let mut buffer = [0; 100];
+        getxattr(home.path(name), ACCESS, &mut buffer[..]).ok().map(|end| buffer[..end].to_vec())
+    };
+    assert_eq!([read("with"), read("d/without")], [Some(acl), None]);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Health checks, leases and draining.
 
 use crate::agent::support::{Load, hosts, listed, request, start, wait_listed};
+use nacre_testkit::agent::Home;
 use nacre_testkit::grpc_server::{GrpcServer, Reply};
 use nacre_testkit::http::get_text;
 use nacre_testkit::http::mock::MockRequest;
@@ -44,6 +45,30 @@ fn only_the_set_number_of_results_changes_the_registration() {
         wait_listed(&server, &[port][..usize::from(is_healthy)]);
     }
     assert_eq!(agent.limit_hits("response_bytes"), 1);
+}
+
+#[test]
+fn a_body_fails_a_check_only_if_it_reports_a_failure() {
+    let (home, application) = (Home::new(&format!("127.0.0.1:{}", free_port())), Port::open());
+    let (listener, port) = (application.listener().unwrap(), application.number());
+    let check = format!("--check http://127.0.0.1:{port}/ --check-failures 1 --timeout 100ms");
+    let agent = home.start(&format!("{FAST} --port {port} {check}"));
+    let mut pending = MockRequest::accept(&listener);
+    for (body, is_healthy) in [
+        (r#"{"status":"ok"}"#, true),
+        (r#"{"status":"OUT_OF_SERVICE"}"#, false),
+        (r#"{"status":"pass"}"#, true),
+        (r#"{"status":"fail"}"#, false),
+        (r#"{"status":"Healthy"}"#, true),
+        (r#"{"Status":"Unhealthy"}"#, false),
+        (r#"{"status":"warn","cache":{"status":"DOWN"}}"#, true),
+        ("Unhealthy\n", false),
+        ("no error", true),
+    ] {
+        pending.respond(200, body);
+        pending = MockRequest::accept(&listener);
+        assert_eq!(agent.status()["services"][0]["healthy"], is_healthy, "{body}");
+    }
 }
 
 #[test]

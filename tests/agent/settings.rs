@@ -26,6 +26,17 @@ fn errors_in_a_file_name_the_line_and_the_remedy() {
         ("files:\n- path: a\n  config: a\n  reload: []", 4, "a shell command"),
         ("files:\n- {path: a, config: a}\n- {path: ./a, config: b}", 3, "listed twice"),
         ("drain: 1s\ndrain: 2s", 2, "duplicate mapping key: drain\n"),
+        (
+            "services:\n- name: a\n  port: http",
+            3,
+            "`services.port`: invalid value: expected a port",
+        ),
+        ("services:\n- {name: a, port: [1]}", 2, "`services.port`: expected a single value"),
+        ("services:\n  name: a", 2, "`services`: expected a list"),
+        ("services:\n- {name: a, port: 1}\n- b", 3, "`services`: expected keys with values"),
+        ("drain: 1s\ncommand: ./shop -v", 2, "`command`: expected a list"),
+        ("keep-registered: maybe", 1, "`keep-registered`: invalid value: expected true or false"),
+        ("drain: 1s\nserver: {a: b}", 2, "`server`: expected HOST:PORT"),
         ("files:\n- path: a", 2, "set either `config`"),
         ("files:\n- {path: a, template: bad.j2, configs: [a]}", 2, "bad.j2:2: syntax error"),
         ("files:\n- {path: a, template: missing, configs: [a]}", 2, "missing: No such file"),
@@ -60,6 +71,7 @@ fn invalid_flags() {
         ("--config a --template many.yaml=./many.yaml", 3, "also another file or a template"),
         ("--file a=a --cache a", 3, "also another file or a template"),
         ("--file a=a --cache many.yaml", 3, "is not a cache"),
+        ("--watch *", 3, "only templates take `*`"),
         ("--file a=~/a", 3, "not expanded"),
         (&watches, 3, "at most 200"),
         ("--settings many.yaml", 3, "at most 50"),
@@ -69,6 +81,30 @@ fn invalid_flags() {
         assert_contains(&log, message);
         assert!(!log.contains("secret"), "{log}");
     }
+}
+
+#[test]
+fn quoted_values_and_empty_lists_are_accepted() {
+    let (server, mut home) = start();
+    let settings = format!(
+        "server: [127.0.0.1:{}, '{}']\nkeep-registered: 'true'\nfiles:\n# - none\nwatch: ~\n\
+         config: []\ncommand:\nservices:\n- name: orders\n  port: '80'\n  weight: '2'\n  \
+         check: none\n  check-failures: \"2\"\n  metadata:\n",
+        free_port(),
+        server.address()
+    );
+    home.write("agent.yaml", settings);
+    home.environment.retain(|(name, _)| *name != "NACRE_SERVER");
+    let _agent = home.start("--settings agent.yaml");
+    crate::agent::support::wait_listed(&server, &[80]);
+}
+
+#[test]
+fn the_example_unit_restarts_after_any_failure() {
+    let unit = include_str!("../../tuning/agent/orders.service");
+    assert_contains(unit, "\nRestart=on-failure\n");
+    // The agent passes on any exit code of its child.
+    assert!(!unit.contains("RestartPreventExitStatus") && !unit.contains("SuccessExitStatus"));
 }
 
 #[test]

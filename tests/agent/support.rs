@@ -28,8 +28,13 @@ pub fn delete(server: &Server, data_id: &str) {
 
 /// Registers or deregisters an instance of `orders` that outlives the test.
 pub fn instance(server: &Server, method: &str, ip: &str, port: u16) {
+    instance_of(server, "orders", method, ip, port);
+}
+
+pub fn instance_of(server: &Server, service: &str, method: &str, ip: &str, port: u16) {
     let metadata = "preserved.heart.beat.timeout%3D900000,preserved.ip.delete.timeout%3D900000";
-    let target = format!("ns/instance?serviceName=orders&ip={ip}&port={port}&metadata={metadata}");
+    let target =
+        format!("ns/instance?serviceName={service}&ip={ip}&port={port}&metadata={metadata}");
     request(server, method, &target);
 }
 

@@ -40,6 +40,8 @@ pub enum CallError {
     Request(#[from] http::Error),
     #[error("gRPC status {0}: {1}")]
     Status(u8, String),
+    #[error("the server's {0} module is disabled; check its nacos.functionMode")]
+    Disabled(&'static str),
     #[error("the server did not respond in time")]
     Timeout,
     #[error("the connection was closed")]
@@ -100,7 +102,7 @@ impl Channel {
         body.send_data([&Prefix::write(message.len())[..], &message].concat().into(), true)?;
         let (head, stream) = response.await?.into_parts();
         match status(&head.headers) {
-            Some(error) => Err(error),
+            Some(error) => Err(disabled_module(path, &error).map_or(error, CallError::Disabled)),
             None if head.status.is_success() => {
                 let received_bytes = self.received_bytes.clone();
                 Ok(Responses { stream, buffer: Vec::new(), received_bytes })
@@ -108,6 +110,12 @@ impl Channel {
             None => Err(CallError::Malformed),
         }
     }
+}
+
+/// Every release implements these services, unless its function mode disables them.
+fn disabled_module(path: &str, error: &CallError) -> Option<&'static str> {
+    let module = ["config", "naming"].into_iter().find(|it| path.split('.').nth(1) == Some(it));
+    module.filter(|_| matches!(error, CallError::Status(UNIMPLEMENTED, _)))
 }
 
 async fn handshake(

@@ -39,6 +39,13 @@ pub fn marker(path: &Path) -> PathBuf {
     atomic::sibling(path, ".nacre-reload.")
 }
 
+/// Whether an earlier run has left a marker. Renames one of release 0.1.0c, which had no suffix.
+pub fn is_due(path: &Path) -> bool {
+    let marker = marker(path);
+    let _ = fs::rename(marker.with_extension(""), &marker);
+    marker.exists()
+}
+
 /// Delays the reload while a file is being updated.
 pub struct Update<'a>(&'a Reloader);
 

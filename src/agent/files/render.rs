@@ -6,7 +6,7 @@ use crate::context::Context;
 use crate::process::CommandError;
 use crate::report::Limit;
 use crate::settings::file::File;
-use crate::store::{self, Key};
+use crate::store::{self, Instance, Key, Source, Values};
 use std::io;
 
 /// Why a file was not replaced.
@@ -28,24 +28,32 @@ pub enum FileError {
     Io(#[from] io::Error),
 }
 
-/// Whether no server has confirmed some source since the start.
-pub fn uses_cache(context: &Context, file: &File) -> bool {
-    file.configs.iter().any(|(_, key)| store::is_cached(&context.store.configs[key]))
-        || file.services.iter().any(|(_, key)| store::is_cached(&context.store.services[key]))
+/// The current values of the file's inputs.
+pub fn inputs(context: &Context, file: &File) -> Values {
+    context.store.values(file.configs.iter().map(|it| &it.1), file.services.iter().map(|it| &it.1))
 }
 
-pub async fn content(context: &Context, file: &File) -> Result<Vec<u8>, FileError> {
+/// The least reliable source of those values.
+pub fn source(context: &Context, file: &File) -> Source {
+    let configs = file.configs.iter().map(|(_, key)| store::source(&context.store.configs[key]));
+    let services = file.services.iter().map(|(_, key)| store::source(&context.store.services[key]));
+    configs.chain(services).flatten().min().unwrap_or(Source::Confirmed)
+}
+
+pub async fn content(
+    context: &Context,
+    file: &File,
+    values: &Values,
+) -> Result<Vec<u8>, FileError> {
     let mut inputs = Inputs::default();
     for (name, key) in &file.configs {
-        let config = store::get(&context.store.configs[key]);
-        let config = config.ok_or_else(|| FileError::Unknown(key.clone()))?;
+        let config = values.configs.get(key).ok_or_else(|| FileError::Unknown(key.clone()))?;
         let config = config.as_ref().as_ref().ok_or_else(|| FileError::Deleted(key.clone()))?;
         inputs.configs.insert(name.clone(), config.content.clone());
     }
     for (name, key) in &file.services {
-        let instances = store::get(&context.store.services[key]);
-        let instances = instances.ok_or_else(|| FileError::Unknown(key.clone()))?;
-        let routable = store::routable(&instances);
+        let instances = values.services.get(key).ok_or_else(|| FileError::Unknown(key.clone()))?;
+        let routable = store::routable(instances);
         if routable.len() < file.min_instances {
             return Err(FileError::TooFewInstances(
                 key.clone(),
@@ -53,7 +61,15 @@ pub async fn content(context: &Context, file: &File) -> Result<Vec<u8>, FileErro
                 file.min_instances,
             ));
         }
-        inputs.services.insert(name.clone(), routable.into_iter().map(Upstream::from).collect());
+        let upstreams = |list: &[&Instance]| list.iter().copied().map(Upstream::from).collect();
+        if key.is_group() {
+            for list in routable.chunk_by(|a, b| a.service == b.service) {
+                let name = name.strip_suffix(&key.name).unwrap_or_default().to_owned();
+                inputs.services.insert(name + &list[0].service, upstreams(list));
+            }
+        } else {
+            inputs.services.insert(name.clone(), upstreams(&routable));
+        }
     }
     let Some(template) = file.template.clone() else {
         return Ok(inputs.configs.into_values().next().unwrap_or_default().into_bytes());

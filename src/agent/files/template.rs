@@ -1,15 +1,18 @@
 //! Templates over configs and instance lists.
 
 use crate::limits::{TEMPLATE_BYTES_MAX, TEMPLATE_FUEL};
-use crate::properties;
+use crate::settings::input;
 use crate::store::Instance;
+use crate::{properties, yaml};
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::Serde;
-use minijinja::{AutoEscape, Environment, ErrorKind, UndefinedBehavior, Value};
+use minijinja::{AutoEscape, Environment, Error, ErrorKind, UndefinedBehavior, Value};
 use nacre_transport::outbound::authority;
 use serde::Serialize;
 use std::collections::BTreeMap;
+use std::error::Error as _;
 use std::io::{self, Write};
+use std::path::{Component, Path};
 
 pub struct Template {
     environment: Environment<'static>,
@@ -22,6 +25,17 @@ pub struct TemplateError {
     location: String,
     reason: String,
     pub is_limit: bool,
+}
+
+/// The error of one of the agent's filters or of its loader. It never quotes a config.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct InputError(String);
+
+impl From<InputError> for Error {
+    fn from(error: InputError) -> Self {
+        Self::from(ErrorKind::InvalidOperation).with_source(error)
+    }
 }
 
 /// The variables of a template.
@@ -41,7 +55,8 @@ pub struct Upstream {
 
 impl From<&Instance> for Upstream {
     fn from(instance: &Instance) -> Self {
-        Self { address: authority(&instance.ip, Some(instance.port)), instance: instance.clone() }
+        let address = authority(&instance.ip, Some(instance.port));
+        Self { address, instance: Instance { service: String::new(), ..instance.clone() } }
     }
 }
 
@@ -53,6 +68,12 @@ impl Template {
         environment.set_fuel(Some(TEMPLATE_FUEL));
         environment
             .add_filter("from_properties", |text: &str| Value::from_pairs(properties::parse(text)));
+        environment.add_filter("from_json", from_json);
+        environment.add_filter("from_yaml", from_yaml);
+        // Lets an error name the undefined expression.
+        environment.set_debug(true);
+        let directory = Path::new(&name).with_file_name("");
+        environment.set_loader(move |name| load(&directory, name));
         let syntax = SyntaxConfig::builder().keep_trailing_newline(true).build();
         let result = syntax.and_then(|syntax| {
             environment.set_syntax(syntax);
@@ -74,17 +95,55 @@ impl Template {
     }
 }
 
+fn from_json(text: &str) -> Result<Value, Error> {
+    serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| {
+        InputError(format!("from_json: invalid syntax at line {}", error.line())).into()
+    })
+}
+
+fn from_yaml(text: &str) -> Result<Value, Error> {
+    yaml::parse(text).map_err(|error| InputError(format!("from_yaml: {error}")).into())
+}
+
+/// Reads an included or imported template, once.
+fn load(directory: &Path, name: &str) -> Result<Option<String>, Error> {
+    let is_inside = |part| matches!(part, Component::Normal(_) | Component::CurDir);
+    let path = directory.join(name);
+    if !Path::new(name).components().all(is_inside) {
+        return Err(InputError(format!("{name} is outside the template's directory")).into());
+    }
+    Ok(path.exists().then(|| input::text(&path)).transpose().map_err(InputError)?)
+}
+
 impl TemplateError {
-    fn new(name: &str, error: &minijinja::Error) -> Self {
-        let reason = match (error.kind(), error.detail()) {
-            (ErrorKind::OutOfFuel, _) => format!("more than {TEMPLATE_FUEL} instructions"),
-            (ErrorKind::WriteFailure, _) => {
+    fn new(name: &str, mut error: &Error) -> Self {
+        // An error in an included template is the source of the outer one.
+        while let Some(inner) = error.source().and_then(|it| it.downcast_ref::<Error>()) {
+            error = inner;
+        }
+        let own = error.source().and_then(|it| it.downcast_ref::<InputError>());
+        let code = error.template_source().zip(error.range()).and_then(|(all, at)| all.get(at));
+        let reason = match (error.kind(), error.detail(), own) {
+            (.., Some(own)) => own.to_string(),
+            (ErrorKind::OutOfFuel, ..) => format!("more than {TEMPLATE_FUEL} instructions"),
+            (ErrorKind::WriteFailure, ..) => {
                 format!("the output exceeds {TEMPLATE_BYTES_MAX} bytes")
             }
-            (kind @ ErrorKind::SyntaxError, Some(detail)) => format!("{kind}: {detail}"),
+            (
+                kind @ (ErrorKind::SyntaxError
+                | ErrorKind::TemplateNotFound
+                | ErrorKind::UndefinedError
+                | ErrorKind::UnknownFilter
+                | ErrorKind::UnknownFunction
+                | ErrorKind::UnknownMethod
+                | ErrorKind::UnknownTest),
+                Some(detail),
+                _,
+            ) => format!("{kind}: {detail}"),
             // The details of other errors may quote the content of a config.
-            (kind, _) => kind.to_string(),
+            (kind, ..) => code.map_or(kind.to_string(), |code| format!("{kind} in `{code:.80}`")),
         };
+        let name = error.name().unwrap_or(name);
         Self {
             location: error.line().map_or(name.to_owned(), |line| format!("{name}:{line}")),
             reason,

@@ -57,7 +57,7 @@ impl File {
             allows_empty: options.allow_empty,
             configs: keys(&configs),
             services: keys(&options.services),
-            min_instances: options.min_instances.unwrap_or(1),
+            min_instances: options.min_instances.map_or(1, |it| it.0),
             attributes: Attributes {
                 mode: options.mode.map(|mode| mode.0),
                 owner: options.owner.map(|owner| (owner.0, owner.1)),

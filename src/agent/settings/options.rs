@@ -1,15 +1,15 @@
 //! The flags, and the keys of the settings file, which have the same names.
 
 use super::value::{
-    CommandLine, Delay, Lease, Loopback, Mode, Name, OnChange, Owner, Period, Probe, SignalName,
-    Weight, mapping, pair,
+    Address, CommandLine, Count, Delay, Lease, Loopback, Mode, Name, OnChange, Owner, Period, Port,
+    Probe, SignalName, Switch, Threshold, Weight, mapping, pair,
 };
+use crate::yaml::Node;
 use clap::Args;
+use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 use serde_saphyr::Spanned;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
-use std::num::{NonZeroU16, NonZeroU32};
 use std::path::PathBuf;
 
 /// The command line of `nacre agent`, or the content of its settings file.
@@ -31,12 +31,16 @@ pub struct Options {
     /// Keep the last configs and instance lists in this file, to start without a server
     #[arg(long, value_name = "FILE")]
     pub(super) cache: Option<PathBuf>,
+    /// Keep the last instances of a service that the server has lost; 0 disables this (default 15m)
+    #[arg(long, value_name = "DURATION")]
+    pub(super) retain_instances: Option<Delay>,
 
     #[command(flatten)]
     #[serde(skip)]
     pub(super) connection: ConnectionOptions,
     // The file's keys for `connection`. Serde's `flatten` would accept unknown keys.
     #[arg(skip)]
+    #[serde(deserialize_with = "servers")]
     server: Option<String>,
     #[arg(skip)]
     context_path: Option<String>,
@@ -61,12 +65,14 @@ pub struct Options {
     #[serde(skip)]
     pub(super) service: ServiceOptions,
     #[arg(skip)]
+    #[serde(deserialize_with = "or_empty")]
     pub(super) services: Vec<Located<ServiceOptions>>,
     /// Time between the deregistration and the stop of the child or the agent (default 5s)
     #[arg(long, value_name = "DURATION", help_heading = "Registration")]
     pub(super) drain: Option<Delay>,
     /// Leave the instances to their leases on SIGTERM, so that the agent can be restarted alone
     #[arg(long, help_heading = "Registration")]
+    #[serde(deserialize_with = "switch")]
     pub(super) keep_registered: bool,
 
     /// Keep a config in a file; may be repeated
@@ -83,6 +89,7 @@ pub struct Options {
     #[serde(skip)]
     pub(super) file_options: FileOptions,
     #[arg(skip)]
+    #[serde(deserialize_with = "or_empty")]
     pub(super) files: Vec<Located<FileOptions>>,
     /// Quiet period before a change is written; 0 disables debouncing (default 200ms)
     #[arg(long, value_name = "DURATION", help_heading = "Files")]
@@ -96,9 +103,12 @@ pub struct Options {
 
     /// Serve this config on the local ports; may be repeated
     #[arg(long, value_name = "DATA_ID", help_heading = "Local ports")]
+    #[serde(deserialize_with = "or_empty")]
     pub(super) config: Vec<Name>,
-    /// Serve the instances of this service on the local ports; may be repeated
+    /// Serve the instances of this service on the local ports; may be repeated. For --template,
+    /// `*` is every service of the group
     #[arg(long, value_name = "SERVICE", help_heading = "Local ports")]
+    #[serde(deserialize_with = "or_empty")]
     pub(super) watch: Vec<Name>,
     /// Loopback address for Nacos' read-only HTTP paths and the paths of --status
     #[arg(long, value_name = "IP:PORT", help_heading = "Local ports")]
@@ -114,9 +124,9 @@ pub struct Options {
     pub(super) redis: Option<Loopback>,
     /// Address for /status, /ready and /metrics
     #[arg(long, value_name = "IP:PORT", help_heading = "Local ports")]
-    pub(super) status: Option<SocketAddr>,
+    pub(super) status: Option<Address>,
 
-    /// Add the keys of this properties config to the child's environment
+    /// Add the keys of this properties, YAML or JSON config to the child's environment
     #[arg(long, value_name = "DATA_ID", help_heading = "Child process")]
     pub(super) env: Option<Name>,
     /// Prefix of the variables from --env (default APP_)
@@ -137,6 +147,7 @@ pub struct Options {
     pub(super) stop_timeout: Option<Delay>,
     /// The application to run, once all files exist
     #[arg(last = true, value_name = "COMMAND", help_heading = "Child process")]
+    #[serde(deserialize_with = "or_empty")]
     pub(super) command: Vec<String>,
 }
 
@@ -179,7 +190,7 @@ pub struct ServiceOptions {
     pub name: Option<Name>,
     /// Port of the instance
     #[arg(long)]
-    pub port: Option<NonZeroU16>,
+    pub port: Option<Port>,
     /// Address of the instance (default: the one from which the server is reached)
     #[arg(long, value_name = "ADDRESS")]
     pub ip: Option<String>,
@@ -210,10 +221,10 @@ pub struct ServiceOptions {
     pub check_timeout: Option<Period>,
     /// Consecutive failures that deregister the instance (default 3)
     #[arg(long, value_name = "COUNT")]
-    pub check_failures: Option<NonZeroU32>,
+    pub check_failures: Option<Threshold>,
     /// Consecutive successes that register the instance (default 1)
     #[arg(long, value_name = "COUNT")]
-    pub check_successes: Option<NonZeroU32>,
+    pub check_successes: Option<Threshold>,
     /// Deregister the instance while this file exists
     #[arg(long, value_name = "FILE")]
     pub maintenance_file: Option<PathBuf>,
@@ -231,14 +242,17 @@ pub struct FileOptions {
     #[arg(skip)]
     pub template: Option<PathBuf>,
     #[arg(skip)]
+    #[serde(deserialize_with = "or_empty")]
     pub configs: Vec<Name>,
     #[arg(skip)]
+    #[serde(deserialize_with = "or_empty")]
     pub services: Vec<Name>,
     /// Keep the file while a service of its template has fewer instances (default 1)
     #[arg(long, value_name = "COUNT")]
-    pub min_instances: Option<usize>,
+    pub min_instances: Option<Count>,
     /// Write the output of a template even if it is empty
     #[arg(long)]
+    #[serde(deserialize_with = "switch")]
     pub allow_empty: bool,
     /// Shell command that must accept the candidate file, $NACRE_FILE, before it replaces the file
     #[arg(long, value_name = "COMMAND")]
@@ -246,7 +260,7 @@ pub struct FileOptions {
     /// Shell command to run after a file was replaced
     #[arg(long, value_name = "COMMAND")]
     pub reload: Option<CommandLine>,
-    /// Permissions (default: those of the replaced file, or 0640)
+    /// Permissions (default: those of the replaced file, with its ACL, or 0640)
     #[arg(long)]
     pub mode: Option<Mode>,
     /// Owner (default: that of the replaced file, if permitted)
@@ -269,7 +283,32 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Located<T> {
 }
 
 fn pairs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<(String, String)>, D::Error> {
-    Ok(BTreeMap::deserialize(deserializer)?.into_iter().collect())
+    Ok(or_empty::<_, BTreeMap<_, _>>(deserializer)?.into_iter().collect())
+}
+
+/// Accepts a key without items.
+fn or_empty<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
+    deserializer: D,
+) -> Result<T, D::Error> {
+    Ok(Option::deserialize(deserializer)?.unwrap_or_default())
+}
+
+fn switch<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
+    Ok(Option::<Switch>::deserialize(deserializer)?.is_some_and(|it| it.0))
+}
+
+/// A string as for `--server`, or a list of addresses.
+fn servers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+    let address = |node| match node {
+        Node::String(address) => Ok(address),
+        _ => Err(D::Error::custom("expected HOST:PORT or a URL, or a list of them")),
+    };
+    let addresses: Result<Vec<_>, _> = match Node::deserialize(deserializer)? {
+        Node::Null => return Ok(None),
+        Node::List(items) => items.into_iter().map(|item| address(item.value)).collect(),
+        node => address(node).map(|it| vec![it]),
+    };
+    Ok(Some(addresses?.join(",")).filter(|it| !it.is_empty()))
 }
 
 impl Options {
@@ -285,7 +324,7 @@ impl Options {
             fill!(connection: token_file);
         }
         fill!(connection: server context_path ca_file user password_file timeout);
-        fill!(self: cache namespace group drain);
+        fill!(self: cache retain_instances namespace group drain);
         fill!(self: debounce debounce_max command_timeout http dns dns_zone redis status);
         fill!(self: env env_prefix on_change restart_jitter stop_signal stop_timeout);
         self.keep_registered |= file.keep_registered;

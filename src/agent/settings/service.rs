@@ -5,7 +5,6 @@ use super::value::{CommandLine, Probe};
 use crate::store::Key;
 use nacre_proto::typed::naming::Instance;
 use nacre_transport::outbound::{Endpoint, authority};
-use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -30,7 +29,7 @@ pub enum Check {
 impl Service {
     pub fn new(options: ServiceOptions, group: &str) -> Result<Self, String> {
         let name = options.name.ok_or("the service has no name; add `name` or --service")?;
-        let port = options.port.ok_or(format!("{name} has no port; add `port` or --port"))?.get();
+        let port = options.port.ok_or(format!("{name} has no port; add `port` or --port"))?.0;
         let check = match (options.check, options.check_command) {
             (Some(_), Some(_)) => return Err("set either `check` or `check-command`".into()),
             (Some(probe), None) => Check::Probe(probe),
@@ -56,8 +55,8 @@ impl Service {
             check,
             interval: options.check_interval.map_or(Duration::from_secs(2), |it| it.0),
             timeout: options.check_timeout.map_or(Duration::from_secs(2), |it| it.0),
-            failures: options.check_failures.map_or(3, NonZeroU32::get),
-            successes: options.check_successes.map_or(1, NonZeroU32::get),
+            failures: options.check_failures.map_or(3, |it| it.0),
+            successes: options.check_successes.map_or(1, |it| it.0),
             maintenance_file: options.maintenance_file,
         })
     }

@@ -90,6 +90,38 @@ parsed!(Weight, "a number from 0 to 10000", |text| {
     text.parse().ok().filter(|weight| (0.0..=10_000.0).contains(weight)).map(Self)
 });
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Port(pub u16);
+
+parsed!(Port, "a port from 1 to 65535", |text| text.parse().ok().filter(|it| *it > 0).map(Self));
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Threshold(pub u32);
+
+parsed!(Threshold, "a whole number, at least 1", |text| {
+    text.parse().ok().filter(|count| *count > 0).map(Self)
+});
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Count(pub usize);
+
+parsed!(Count, "a whole number, at least 0", |text| text.parse().ok().map(Self));
+
+pub struct Switch(pub bool);
+
+parsed!(Switch, "true or false", |text| match &*text.to_ascii_lowercase() {
+    "true" | "yes" | "y" | "on" => Some(Self(true)),
+    "false" | "no" | "n" | "off" => Some(Self(false)),
+    _ => None,
+});
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Address(pub SocketAddr);
+
+parsed!(Address, "an IP address and a port, such as 0.0.0.0:8851", |text| {
+    text.parse().ok().map(Self)
+});
+
 /// The name of a config or a service, with an optional group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Name {

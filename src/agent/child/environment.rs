@@ -1,0 +1,125 @@
+//! Converts a config to environment variables.
+
+use crate::limits::{ENVIRONMENT_BYTES_MAX, ENVIRONMENT_DOCUMENT_BYTES_MAX};
+use crate::properties;
+use crate::store::Config;
+use crate::yaml::{self, Node, ParseError};
+use serde_saphyr::Spanned;
+use std::collections::BTreeMap;
+
+pub type Environment = BTreeMap<String, String>;
+
+#[derive(Debug, thiserror::Error)]
+pub enum EnvironmentError {
+    #[error("no server has sent it yet")]
+    Unknown,
+    #[error("the config does not exist")]
+    Deleted,
+    #[error("the config's type is {0}; expected properties, yaml or json")]
+    Type(String),
+    #[error("the content is YAML or JSON, not properties; set the config's type")]
+    NotProperties,
+    #[error("failed to read the config as {0}: {1}")]
+    Syntax(String, ParseError),
+    #[error("expected keys with values at the top level, as in properties")]
+    NoKeys,
+    #[error("the variables exceed 128 KiB, or their YAML or JSON document 1 MiB")]
+    TooLarge,
+    #[error("a key is empty, or a value contains a NUL character")]
+    InvalidVariable,
+}
+
+/// The prefix keeps the config's authors from setting `PATH` or `LD_PRELOAD`.
+pub fn variables(
+    data_id: &str,
+    config: &Config,
+    prefix: &str,
+) -> Result<Environment, EnvironmentError> {
+    let text = config.content.trim_start_matches('\u{feff}');
+    let mut builder = Builder { prefix, variables: Environment::new(), bytes: 0 };
+    let format = format(data_id, &config.r#type);
+    match &*format {
+        "properties" if is_structured(text) => return Err(EnvironmentError::NotProperties),
+        "properties" => {
+            properties::parse(text).iter().try_for_each(|(key, value)| builder.add(key, value))?;
+        }
+        "yaml" | "yml" | "json" if text.len() > ENVIRONMENT_DOCUMENT_BYTES_MAX => {
+            return Err(EnvironmentError::TooLarge);
+        }
+        "yaml" | "yml" | "json" => match yaml::parse(text) {
+            Ok(Node::Map(entries)) => {
+                entries.iter().try_for_each(|(key, it)| builder.flatten(&key.value, it, text))?;
+            }
+            Ok(Node::Null) => {}
+            Ok(_) => return Err(EnvironmentError::NoKeys),
+            Err(error) => return Err(EnvironmentError::Syntax(format, error)),
+        },
+        _ => return Err(EnvironmentError::Type(format)),
+    }
+    Ok(builder.variables)
+}
+
+/// `text` is the type of a config that was published without one, so the data ID decides.
+fn format(data_id: &str, r#type: &str) -> String {
+    let extension = data_id.rsplit_once('.').map_or("", |it| it.1).to_ascii_lowercase();
+    match (&*r#type.to_ascii_lowercase(), &*extension) {
+        ("" | "text", "yaml" | "yml" | "json" | "xml" | "html" | "toml") => extension,
+        ("" | "text", _) => "properties".to_owned(),
+        (other, _) => other.to_owned(),
+    }
+}
+
+/// Whether the text is a JSON object or nested YAML. Any text is valid as properties.
+fn is_structured(text: &str) -> bool {
+    let has_nested_node = || match yaml::parse(text) {
+        Ok(Node::Map(entries)) => {
+            entries.iter().any(|(_, node)| matches!(node.value, Node::Map(_) | Node::List(_)))
+        }
+        _ => false,
+    };
+    let has_blocks = text.lines().any(|line| line.starts_with([' ', '-']));
+    text.trim_start().starts_with('{')
+        || has_blocks && text.len() <= ENVIRONMENT_DOCUMENT_BYTES_MAX && has_nested_node()
+}
+
+struct Builder<'a> {
+    prefix: &'a str,
+    variables: Environment,
+    bytes: usize,
+}
+
+impl Builder<'_> {
+    fn add(&mut self, key: &str, value: &str) -> Result<(), EnvironmentError> {
+        let upper =
+            |it: char| if it.is_ascii_alphanumeric() { it.to_ascii_uppercase() } else { '_' };
+        let name: String = self.prefix.chars().chain(key.chars().map(upper)).collect();
+        // Checked here, because a restart would stop the old child before the new one fails.
+        self.bytes += name.len() + value.len() + 2;
+        if self.bytes > ENVIRONMENT_BYTES_MAX {
+            return Err(EnvironmentError::TooLarge);
+        }
+        if name.is_empty() || value.contains('\0') {
+            return Err(EnvironmentError::InvalidVariable);
+        }
+        self.variables.insert(name, value.to_owned());
+        Ok(())
+    }
+
+    fn flatten(
+        &mut self,
+        key: &str,
+        node: &Spanned<Node>,
+        document: &str,
+    ) -> Result<(), EnvironmentError> {
+        let mut nested = |name: &str, node| self.flatten(&format!("{key}.{name}"), node, document);
+        match &node.value {
+            Node::Map(entries) if !entries.is_empty() => {
+                entries.iter().try_for_each(|(name, node)| nested(&name.value, node))
+            }
+            Node::List(items) if !items.is_empty() => {
+                items.iter().enumerate().try_for_each(|(at, node)| nested(&at.to_string(), node))
+            }
+            _ => self.add(key, yaml::text(node, document)),
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! The candidate that a validation command reads. All functions block.
+//!
+//! It is kept out of the target's directory, because programs such as Traefik load all files there,
+//! including hidden ones and those in subdirectories. It has the target's name, and links to the
+//! target's neighbours, so that a validator recognizes its format and resolves relative includes.
+
+use crate::atomic::{self, Replacement};
+use std::fs::{self, DirBuilder, File};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, symlink};
+use std::path::{Path, PathBuf};
+
+/// A private directory with the candidate. Removed when dropped.
+pub struct Staging {
+    directory: PathBuf,
+    pub candidate: PathBuf,
+}
+
+/// `/dev/shm` is writable in a container with a read-only root.
+fn roots() -> impl Iterator<Item = PathBuf> {
+    let roots = [std::env::temp_dir(), "/dev/shm".into(), "/var/tmp".into()];
+    roots.into_iter().filter_map(|root| fs::canonicalize(root).ok())
+}
+
+fn prefix(target: &Path) -> String {
+    format!("nacre-validate-{:08x}-", crc32c::crc32c(target.as_os_str().as_encoded_bytes()))
+}
+
+impl Staging {
+    pub fn new(replacement: &Replacement) -> io::Result<Self> {
+        let (target, source) = (&replacement.target, atomic::directory(&replacement.target));
+        let name = format!("{}{:016x}", prefix(target), rand::random::<u64>());
+        let directory = roots()
+            .filter(|root| !root.starts_with(source) || source.parent().is_none())
+            .map(|root| root.join(&name))
+            .find(|path| DirBuilder::new().mode(0o700).create(path).is_ok())
+            .ok_or_else(|| {
+                io::Error::other("no writable directory for the candidate; set TMPDIR")
+            })?;
+        let name = target.file_name().unwrap_or_default();
+        let staging = Self { candidate: directory.join(name), directory };
+        replacement.fill(&File::create_new(&staging.candidate)?, None)?;
+        for entry in fs::read_dir(source).into_iter().flatten().flatten() {
+            if entry.file_name() != name {
+                symlink(entry.path(), staging.directory.join(entry.file_name()))?;
+            }
+        }
+        Ok(staging)
+    }
+}
+
+impl Drop for Staging {
+    fn drop(&mut self) {
+        // This does not follow the links.
+        let _ = fs::remove_dir_all(&self.directory);
+    }
+}
+
+/// Removes the directories for `target` that a killed agent has left.
+pub fn remove_leftovers(target: &Path) {
+    let Ok(prefix) = atomic::resolve(target).map(|target| prefix(&target)) else { return };
+    let user = rustix::process::geteuid().as_raw();
+    for entry in roots().flat_map(fs::read_dir).flatten().flatten() {
+        if entry.file_name().as_encoded_bytes().starts_with(prefix.as_bytes())
+            && entry.metadata().is_ok_and(|it| it.is_dir() && it.uid() == user)
+        {
+            let _ = fs::remove_dir_all(entry.path());
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! Decides whether a file may be replaced, and replaces it: render, validate, rename.
+
+use super::reload::{self, Reloader};
+use super::render::{self, FileError};
+use super::staging::Staging;
+use crate::atomic::{self, Replacement};
+use crate::context::{Context, FileState};
+use crate::process;
+use crate::report::Event;
+use crate::settings::file::File;
+use crate::settings::value::CommandLine;
+use crate::store::{Source, Values};
+use std::ffi::OsStr;
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+
+/// The variable with the candidate's path. As a whole argument, `$NACRE_FILE` is replaced too.
+const CANDIDATE_VARIABLE: &str = "NACRE_FILE";
+
+pub struct Writer<'a> {
+    context: &'a Context,
+    file: &'a File,
+    reloader: Option<&'a Reloader>,
+    /// The inputs that are known to result in the file's content.
+    base: Values,
+}
+
+impl<'a> Writer<'a> {
+    pub fn new(context: &'a Context, file: &'a File, reloader: Option<&'a Reloader>) -> Self {
+        Self { context, file, reloader, base: Values::default() }
+    }
+
+    /// Applies the current inputs.
+    pub async fn update(&mut self) -> Result<FileState, FileError> {
+        let (context, file) = (self.context, self.file);
+        let (inputs, source) = (render::inputs(context, file), render::source(context, file));
+        let may_fall_back = *context.may_fall_back.borrow();
+        // The cache and a node without a quorum may both be older than the file.
+        if file.path.exists() && !context.store.supersedes(&inputs, &self.base) {
+            let is_equal = self.results_from(&inputs).await;
+            if is_equal {
+                self.base = inputs;
+            }
+            let is_settled = may_fall_back || is_equal && source != Source::Cache;
+            return Ok(if is_settled { FileState::Cached } else { FileState::Pending });
+        }
+        if source == Source::Cache && !may_fall_back {
+            return Ok(FileState::Pending);
+        }
+        self.write(render::content(context, file, &inputs).await?).await?;
+        if source != Source::Cache {
+            context.store.accept(inputs.clone());
+        }
+        self.base = inputs;
+        Ok(if source == Source::Confirmed { FileState::Current } else { FileState::Cached })
+    }
+
+    /// Creates a missing file from the last accepted inputs. Fails if there are none.
+    pub async fn fall_back(&mut self) -> Result<(), FileError> {
+        let inputs = self.context.store.accepted.borrow().clone();
+        let content = render::content(self.context, self.file, &inputs).await?;
+        if !self.file.path.exists() {
+            self.write(content).await?;
+            self.base = inputs;
+        }
+        Ok(())
+    }
+
+    async fn results_from(&self, inputs: &Values) -> bool {
+        let Ok(content) = render::content(self.context, self.file, inputs).await else {
+            return false;
+        };
+        let path = self.file.path.clone();
+        atomic::unblock(move || fs::read(path)).await.is_ok_and(|old| old == content)
+    }
+
+    async fn write(&self, content: Vec<u8>) -> Result<(), FileError> {
+        let (context, file) = (self.context, self.file);
+        let (path, attributes) = (file.path.clone(), file.attributes);
+        let replacement = atomic::unblock(move || Replacement::new(&path, content, attributes));
+        let Some(replacement) = replacement.await?.map(Arc::new) else { return Ok(()) };
+        if let Some(command) = &file.validate {
+            let replacement = replacement.clone();
+            let staging = atomic::unblock(move || Staging::new(&replacement)).await?;
+            self.validate(command, &staging.candidate).await?;
+        }
+        let written = atomic::unblock(move || replacement.write()).await?;
+        // A child that is about to start reads the file anyway.
+        let is_read = context.settings.child.is_none() || *context.is_active.borrow();
+        let reloader = self.reloader.filter(|_| is_read);
+        // No await until the request: the reloader must not remove this marker.
+        if reloader.is_some() {
+            fs::write(reload::marker(&file.path), "")?;
+        }
+        let directory = written.commit()?;
+        if let Some(reloader) = reloader {
+            reloader.request(&file.path);
+        }
+        context.replacements.send_replace(());
+        context.report.event(Event::FileWritten, &file.path.display().to_string());
+        Ok(atomic::unblock(move || directory.sync_all()).await?)
+    }
+
+    async fn validate(&self, line: &CommandLine, candidate: &Path) -> Result<(), FileError> {
+        let arguments = line.0.iter().map(|argument| match argument.strip_prefix('$') {
+            Some(CANDIDATE_VARIABLE) => candidate.as_os_str(),
+            _ => OsStr::new(argument),
+        });
+        let mut command = process::command(&arguments.collect::<Vec<_>>());
+        command.env(CANDIDATE_VARIABLE, candidate);
+        let Context { settings, processes, report, .. } = self.context;
+        Ok(processes.run(&mut command, settings.command_timeout, report).await?)
+    }
+}

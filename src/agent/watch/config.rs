@@ -1,0 +1,59 @@
+//! Watches a config, without moving back to the content of a node that is behind.
+//!
+//! A server accepts a watch with another `cached_md5` than its own only after it has confirmed that
+//! it is current. The agent always sends one, because a file may be newer than anything that the
+//! agent knows. If the server rejects the watch, a query provides unconfirmed content instead.
+
+use super::Watch;
+use crate::client::Connection;
+use crate::client::grpc::{CallError, NOT_FOUND, Responses, UNAVAILABLE};
+use crate::store::{self, Config, Source};
+use nacre_proto::typed::config::{
+    GetConfigRequest, GetConfigResponse, Key, WatchConfigRequest, WatchConfigResponse,
+};
+use nacre_proto::typed::naming::Service;
+use std::time::Duration;
+
+const WATCH_CONFIG: &str = "/nacre.config.v1.ConfigService/WatchConfig";
+const GET_CONFIG: &str = "/nacre.config.v1.ConfigService/GetConfig";
+
+/// Differs from the MD5 of any content.
+const UNKNOWN_MD5: &str = "00000000000000000000000000000000";
+
+pub(super) async fn maintain(watch: Watch) {
+    let context = &watch.context;
+    let slot = &context.store.configs[&watch.key];
+    let Service { namespace, group, name } = super::service(context, &watch.key);
+    let key = Some(Key { namespace, group, data_id: name });
+    let md5 = || store::get(slot).and_then(|it| Some(Option::as_ref(&it)?.md5.clone()));
+    let read = async |mut responses: Responses| -> Result<(), CallError> {
+        loop {
+            let WatchConfigResponse { absent, content, r#type, md5 } = responses.next().await?;
+            watch.succeed();
+            let config = (!absent).then_some(Config { content, r#type, md5 });
+            context.store.update(slot, config, Source::Confirmed);
+        }
+    };
+    let attempt = async |connection: &Connection| {
+        let is_confirmed = store::source(slot) == Some(Source::Confirmed);
+        let cached_md5 = md5().filter(|_| is_confirmed).unwrap_or_else(|| UNKNOWN_MD5.to_owned());
+        // Without `after_md5`, the first response is immediate and shows that the watch is live.
+        let request = WatchConfigRequest { key: key.clone(), after_md5: String::new(), cached_md5 };
+        let result = context.client.stream(connection, WATCH_CONFIG, &request, &read).await;
+        let is_rejected = matches!(result, Err(CallError::Status(UNAVAILABLE, _)));
+        if is_rejected && !is_confirmed && md5().is_none() {
+            let request = GetConfigRequest { key: key.clone() };
+            let query = context.client.unary(connection, GET_CONFIG, &request, Duration::ZERO);
+            let config = match query.await {
+                Ok(GetConfigResponse { content, r#type, md5, .. }) => {
+                    Some(Config { content, r#type, md5 })
+                }
+                Err(CallError::Status(NOT_FOUND, _)) => None,
+                Err(error) => return Err(error),
+            };
+            context.store.update(slot, config, Source::Unconfirmed);
+        }
+        result
+    };
+    watch.run(attempt).await;
+}

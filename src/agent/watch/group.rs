@@ -1,0 +1,110 @@
+//! Watches all services of a group: polls their names, watches each, and stores their instances as
+//! one list.
+
+use super::{Watch, service};
+use crate::client::Connection;
+use crate::client::grpc::CallError;
+use crate::limits::WATCHES_MAX;
+use crate::report::{Component, Limit};
+use crate::store::{self, Entry, Instance, Key, Slot, Source};
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::task::{JoinHandle, spawn_local};
+use tokio::time::sleep;
+
+/// The server has no stream of service names.
+const LIST_INTERVAL: Duration = Duration::from_secs(2);
+
+struct Group {
+    watch: Watch,
+    members: RefCell<BTreeMap<String, Member>>,
+    /// Whether a server's list of names was applied. Until then, services may be missing.
+    is_complete: Cell<bool>,
+}
+
+struct Member {
+    slot: Slot<Vec<Instance>>,
+    task: JoinHandle<()>,
+}
+
+impl Drop for Member {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+pub(super) async fn maintain(watch: Watch) {
+    let group = Group { watch, members: RefCell::default(), is_complete: Cell::new(false) };
+    let (watch, store) = (&group.watch, &group.watch.context.store);
+    let cached = store::get(&store.services[&watch.key]).unwrap_or_default();
+    for instances in cached.chunk_by(|a, b| a.service == b.service).take(group.capacity()) {
+        let entry = Entry { value: Rc::new(instances.to_vec()), source: Source::Cache };
+        group.add(instances[0].service.clone(), Some(entry));
+    }
+    let poll = async |connection: &Connection| -> Result<(), CallError> {
+        loop {
+            group.set_names(service::list(watch, connection, 1).await?);
+            sleep(LIST_INTERVAL).await;
+        }
+    };
+    let merge = async {
+        let mut changes = store.changes.subscribe();
+        while changes.changed().await.is_ok() {
+            group.publish();
+        }
+    };
+    tokio::join!(watch.run(poll), merge);
+}
+
+impl Group {
+    /// How many more services can be watched.
+    fn capacity(&self) -> usize {
+        WATCHES_MAX.saturating_sub(self.watch.context.store.watches.get())
+    }
+
+    fn add(&self, name: String, entry: Option<Entry<Vec<Instance>>>) {
+        let key = Key { group: self.watch.key.group.clone(), name: name.clone() };
+        let (watch, slot) =
+            (Watch::new(&self.watch.context, Component::Service, &key), Slot::new(entry));
+        let task = spawn_local(service::maintain(watch, slot.clone()));
+        self.members.borrow_mut().insert(name, Member { slot, task });
+    }
+
+    fn set_names(&self, mut names: Vec<String>) {
+        // Only a service's own watch decides that its instances are gone.
+        self.members.borrow_mut().retain(|name, member| {
+            names.contains(name) || store::get(&member.slot).is_some_and(|list| !list.is_empty())
+        });
+        names.retain(|name| !self.members.borrow().contains_key(name));
+        if names.len() > self.capacity() {
+            self.watch.context.report.limit(Limit::Watches);
+            return self.watch.fail(format!(
+                "the group has too many services: an agent watches at most {WATCHES_MAX} configs \
+                 and services"
+            ));
+        }
+        names.into_iter().for_each(|name| self.add(name, None));
+        self.watch.succeed();
+        if !self.is_complete.replace(true) {
+            self.publish();
+        }
+    }
+
+    /// The first list from a server has all services. Later ones do not wait for a new service.
+    fn publish(&self) {
+        let (store, members) = (&self.watch.context.store, self.members.borrow());
+        let slot = &store.services[&self.watch.key];
+        let is_confirmed = |slot| store::source(slot) == Some(Source::Confirmed);
+        let has_all = || members.values().all(|member| is_confirmed(&member.slot));
+        if is_confirmed(slot) || self.is_complete.get() && has_all() {
+            let mut all = Vec::new();
+            for (name, member) in members.iter() {
+                let named = |it: &Instance| Instance { service: name.clone(), ..it.clone() };
+                all.extend(store::get(&member.slot).unwrap_or_default().iter().map(named));
+            }
+            store.update(slot, all, Source::Confirmed);
+        }
+    }
+}

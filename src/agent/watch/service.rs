@@ -1,0 +1,90 @@
+//! Watches the instances of a service.
+//!
+//! A server keeps a service for some time after its last instance has left. If a stream begins with
+//! an empty list of a service that the server does not have, the server may have lost its data, so
+//! the last list is retained.
+
+use super::Watch;
+use crate::client::Connection;
+use crate::client::grpc::{CallError, PERMISSION_DENIED, Responses};
+use crate::store::{self, Instance, Slot, Source};
+use nacre_proto::typed::naming::{
+    ListServicesRequest, ListServicesResponse, Service, SubscribeRequest, SubscribeResponse,
+};
+use std::cell::Cell;
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
+
+const SUBSCRIBE: &str = "/nacre.naming.v1.NamingService/Subscribe";
+const LIST_SERVICES: &str = "/nacre.naming.v1.NamingService/ListServices";
+
+/// The largest page that a server accepts.
+const PAGE_SIZE: u32 = 1_000;
+
+const RETAINED: &str = "the service has 0 healthy instances, but the server may have lost its \
+                        data; keeping the last list for `retain-instances`";
+
+pub(super) async fn maintain(watch: Watch, slot: Slot<Vec<Instance>>) {
+    let (context, retained_until) = (&watch.context, Cell::new(None));
+    let retention = context.settings.retain_instances;
+    let last_list = || store::get(&slot).filter(|list| !list.is_empty());
+    let attempt = async |connection: &Connection| {
+        let read = async |mut responses: Responses| -> Result<(), CallError> {
+            let mut response: SubscribeResponse = responses.next().await?;
+            while response.instances.is_empty()
+                && !retention.is_zero()
+                && let Some(list) = last_list()
+                && !is_listed(&watch, connection).await?
+            {
+                watch.fail(RETAINED);
+                // No server has a better list, so files need not wait for one.
+                context.store.update(&slot, list.to_vec(), Source::Confirmed);
+                let deadline = retained_until.get().unwrap_or(Instant::now() + retention);
+                retained_until.set(Some(deadline));
+                let Ok(next) = timeout_at(deadline, responses.next()).await else { break };
+                response = next?;
+            }
+            retained_until.set(None);
+            watch.succeed();
+            loop {
+                let instances = store::instances(response.instances);
+                context.store.update(&slot, instances, Source::Confirmed);
+                response = responses.next().await?;
+            }
+        };
+        let request = SubscribeRequest {
+            service: Some(super::service(context, &watch.key)),
+            // With any revision, a server that has just started withholds an empty list until the
+            // providers had time to register again. The real one could be ahead of its clock.
+            after_revision: last_list().is_some().into(),
+            ..SubscribeRequest::default()
+        };
+        context.client.stream(connection, SUBSCRIBE, &request, read).await
+    };
+    watch.run(attempt).await;
+}
+
+/// False also if the agent may not list the services of the group.
+async fn is_listed(watch: &Watch, connection: &Connection) -> Result<bool, CallError> {
+    for page in 1.. {
+        match list(watch, connection, page).await {
+            Ok(names) if names.contains(&watch.key.name) => return Ok(true),
+            Ok(names) if names.len() == PAGE_SIZE as usize => {}
+            Ok(_) | Err(CallError::Status(PERMISSION_DENIED, _)) => break,
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(false)
+}
+
+/// One page of the names of the services in the watch's group.
+pub(super) async fn list(
+    watch: &Watch,
+    connection: &Connection,
+    page: u32,
+) -> Result<Vec<String>, CallError> {
+    let Service { namespace, group, .. } = super::service(&watch.context, &watch.key);
+    let request = ListServicesRequest { namespace, group, page, page_size: PAGE_SIZE };
+    let call = watch.context.client.unary(connection, LIST_SERVICES, &request, Duration::ZERO);
+    call.await.map(|response: ListServicesResponse| response.names)
+}

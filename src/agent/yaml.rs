@@ -1,0 +1,111 @@
+//! YAML as a tree with positions, whose scalars keep their spelling.
+
+use crate::limits::YAML_DEPTH_MAX;
+use serde::de::{self, Deserialize, DeserializeOwned, Deserializer, MapAccess, SeqAccess, Visitor};
+use serde_saphyr::{Error, NonFiniteFloatPolicy, Spanned};
+use std::fmt;
+
+/// Never quotes the text, which may hold secrets.
+#[derive(Debug, thiserror::Error)]
+#[error("{reason} at line {line}")]
+pub struct ParseError {
+    reason: &'static str,
+    line: u64,
+}
+
+/// Parses one document, with the booleans of YAML 1.2.
+pub fn parse<T: DeserializeOwned>(text: &str) -> Result<T, ParseError> {
+    let options = serde_saphyr::options! {
+        budget: serde_saphyr::budget! {
+            max_depth: YAML_DEPTH_MAX,
+            enforce_alias_anchor_ratio: false,
+        },
+        strict_booleans: true,
+        leading_zero_numbers_as_strings: true,
+        non_finite_float_policy: NonFiniteFloatPolicy::AsString,
+        with_snippet: false,
+    };
+    serde_saphyr::from_str_with_options(text, options).map_err(|error| {
+        let reason = match error.original_error() {
+            Error::MultipleDocuments { .. } => "expected one document, but another begins",
+            Error::DuplicateMappingKey { .. } => "duplicate key",
+            Error::Budget { .. } => "the document is too large or too deeply nested",
+            _ => "invalid syntax",
+        };
+        ParseError { reason, line: error.location().map_or(1, |it| it.line()) }
+    })
+}
+
+pub enum Node {
+    Null,
+    String(String),
+    /// A number or a boolean. Its text is at its position in the document.
+    Literal,
+    List(Vec<Spanned<Node>>),
+    Map(Vec<(Spanned<String>, Spanned<Node>)>),
+}
+
+/// The text of a scalar; empty for any other node. `1.10` does not become `1.1`.
+pub fn text<'a>(node: &'a Spanned<Node>, document: &'a str) -> &'a str {
+    let span = node.defined.span();
+    match (&node.value, span.byte_offset(), span.byte_len()) {
+        (Node::String(text), ..) => text,
+        (Node::Literal, Some(start), Some(length)) => {
+            let text = document.get(start as usize..(start + length) as usize);
+            // With a tag such as `!!int`, it may be quoted.
+            text.unwrap_or_default().trim_matches(['"', '\''])
+        }
+        _ => "",
+    }
+}
+
+impl<'de> Deserialize<'de> for Node {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(NodeVisitor)
+    }
+}
+
+struct NodeVisitor;
+
+macro_rules! literals {
+    ($($method:ident: $type:ty),*) => {
+        $(fn $method<E: de::Error>(self, _: $type) -> Result<Node, E> {
+            Ok(Node::Literal)
+        })*
+    };
+}
+
+impl<'de> Visitor<'de> for NodeVisitor {
+    type Value = Node;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("any value")
+    }
+
+    literals!(visit_bool: bool, visit_f64: f64, visit_i64: i64, visit_u64: u64);
+    literals!(visit_i128: i128, visit_u128: u128);
+
+    fn visit_unit<E: de::Error>(self) -> Result<Node, E> {
+        Ok(Node::Null)
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Node, E> {
+        Ok(Node::String(text.to_owned()))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut access: A) -> Result<Node, A::Error> {
+        let mut items = Vec::new();
+        while let Some(item) = access.next_element()? {
+            items.push(item);
+        }
+        Ok(Node::List(items))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut access: A) -> Result<Node, A::Error> {
+        let mut entries = Vec::new();
+        while let Some(entry) = access.next_entry()? {
+            entries.push(entry);
+        }
+        Ok(Node::Map(entries))
+    }
+}

@@ -1,0 +1,81 @@
+//! A node without a quorum, and a server that has lost its data.
+
+use crate::agent::support::{hosts, instance, publish, start, wait_listed};
+use nacre_testkit::agent::Home;
+use nacre_testkit::nodes::Nodes;
+use nacre_testkit::server::{Server, free_port};
+use nacre_testkit::wait::until;
+use rustix::process::Signal;
+use serde_json::json;
+
+const PORTS: &str = "{% for _, list in services | items %}{{ list[0].port }}{% endfor %}";
+
+#[test]
+fn a_node_without_a_quorum_creates_files_but_replaces_none() {
+    let mut cluster = Nodes::start(3);
+    until("the cluster accepts the write", || cluster.publish(0, "a", "v1"));
+    let home = Home::new(&cluster.nodes[0].address());
+    home.write("t", "<{{ configs.a }}>");
+    let files = "--group g --config a --file a=plain --template t=rendered --timeout 1s";
+    home.start(&format!("{files} --cache cache --once")).exits(0);
+    cluster.nodes[1..].iter_mut().for_each(Server::kill);
+
+    // As if the quorum had sent v2, and the agent was killed before it wrote its cache.
+    home.write("plain", "v2");
+    home.write("rendered", "<v2>");
+    home.start(&format!("{files} --cache cache --once")).exits(0);
+    let child = "--env a -- sh -c 'cat plain rendered new >seen; exec sleep 600'";
+    let agent = home.start(&format!("{files} --file a=new {child}"));
+    home.wait_for("seen", "v2<v2>v1");
+    agent.wait_problem("cannot confirm");
+
+    cluster.nodes[1].begin_again();
+    until("the cluster accepts the write", || cluster.publish(0, "a", "v3"));
+    for (name, content) in [("plain", "v3"), ("rendered", "<v3>"), ("new", "v3")] {
+        home.wait_for(name, content);
+    }
+    agent.wait_status("/problems", json!([]));
+}
+
+#[test]
+fn a_server_that_has_lost_its_data_is_no_worse_than_none() {
+    let ((mut server, home), http) = (start(), free_port());
+    publish(&server, "a", "mode=1\n");
+    instance(&server, "POST", "127.0.0.1", 7);
+    wait_listed(&server, &[7]);
+    home.write("t", PORTS);
+    let files = "--cache cache --file a=a --watch * --watch orders --template t=ports";
+    let child = "--env a -- sh -c 'echo $APP_MODE $(cat a ports) >seen; exec sleep 600'";
+    let line = format!("{files} --http 127.0.0.1:{http} {child}");
+    let mut agent = home.start(&line);
+    home.wait_for("seen", "1 mode=1 7\n");
+    agent.signal(Signal::TERM);
+    agent.exits(0);
+    server.kill();
+    let mut empty = Server::begin_on(server.http_port(), &[]);
+    empty.wait();
+
+    ["a", "ports", "seen"].into_iter().for_each(|name| home.remove(name));
+    let agent = home.start(&line);
+    home.wait_for("seen", "1 mode=1 7\n");
+    agent.wait_problem("may have lost its data");
+    assert_eq!(hosts(http)[0]["port"], 7);
+    drop(agent);
+    home.start(&format!("{files} --once")).exits(0);
+
+    // The retention ends.
+    let list = format!("--watch orders --http 127.0.0.1:{http}");
+    std::fs::copy(home.path("cache"), home.path("copy")).unwrap();
+    let agent = home.start(&format!("--cache copy {list} --retain-instances 100ms"));
+    agent.wait_status("/live", true);
+    assert!(hosts(http).is_empty());
+    drop(agent);
+
+    // A service that the server has is really empty.
+    instance(&empty, "POST", "127.0.0.1", 8);
+    instance(&empty, "DELETE", "127.0.0.1", 8);
+    wait_listed(&empty, &[]);
+    let agent = home.start(&format!("--cache cache {list} --retain-instances 1h"));
+    agent.wait_status("/live", true);
+    assert!(hosts(http).is_empty());
+}

@@ -1,0 +1,80 @@
+//! Filters, includes, error messages, and the services of a group.
+
+use crate::agent::support::{assert_contains, instance_of, publish, start};
+use nacre_testkit::wait::until;
+
+#[test]
+fn filters_and_statements() {
+    let (server, home) = start();
+    publish(&server, "y", "db: {hosts: [a, 'b \"&'], port: 5432, country: no}");
+    publish(&server, "j", r#"{"a": [1, {"b": null}]}"#);
+    home.write("macros", "{% macro twice(it) %}{{ it }}{{ it }}{% endmacro %}");
+    let lines = [
+        ("{% set db = (configs.y | from_yaml).db %}{{ db.port + 1 }} {{ db.country }}", "5433 no"),
+        ("{{ db.hosts[1] | tojson }} {{ db.hosts[1] | urlencode }}", r#""b \"\u0026" b%20%22%26"#),
+        ("{{ (configs.j | from_json).a | tojson }}", r#"[1, {"b": null}]"#),
+        ("{% for it in db.hosts %}{{ it }}{% break %}{% endfor %}", "a"),
+        ("{% from 'macros' import twice %}{{ twice(1) }}", "11"),
+    ];
+    home.write("t", lines.map(|it| it.0).join("\n"));
+    let mut agent = home.start("--config y --config j --template t=out --dry-run");
+    agent.exits(0);
+    assert_eq!(agent.stdout(), lines.map(|it| it.1).join("\n"));
+}
+
+#[test]
+fn an_error_names_its_cause_and_quotes_no_config() {
+    let (server, home) = start();
+    publish(&server, "a", "a: 1\nsecret: b: c");
+    publish(&server, "deep", &format!("{}{}", "[".repeat(200), "]".repeat(200)));
+    home.write("inner", "\n{{ missing }}");
+    for (template, message) in [
+        ("{{ services['shop'] }}", "shop"),
+        ("{{ configs.a | toyaml }}", "t:1: unknown filter: filter toyaml is unknown"),
+        ("{{ configs.a is odd_one }}", "odd_one"),
+        ("{{ configs.a.strip() }}", "strip"),
+        ("{{ configs.a | int }}", "in `int`"),
+        ("{{ configs.a | from_yaml }}", "from_yaml: invalid syntax at line 2"),
+        ("{{ configs.a | from_json }}", "from_json: invalid syntax at line 1"),
+        ("{{ configs.deep | from_yaml }}", "too deeply nested"),
+        ("{{ configs.deep | from_json }}", "from_json: "),
+        ("{% include 'inner' %}", "inner:2: undefined value: `missing` is undefined"),
+        ("{% include 'absent' %}", "absent"),
+        ("{% include '../t' %}", "outside the template's directory"),
+    ] {
+        home.write("t", template);
+        let log = home.start("--config a --config deep --template t=out --dry-run").exits(1);
+        assert_contains(&log, message);
+        assert!(!log.contains("secret"), "{log}");
+    }
+}
+
+#[test]
+fn a_template_follows_the_services_of_a_group() {
+    let (server, home) = start();
+    let change = |method, service, port| instance_of(&server, service, method, "127.0.0.1", port);
+    change("POST", "a", 1);
+    change("POST", "b", 1);
+    change("POST", "g@@c", 3);
+    change("POST", "other@@d", 4);
+    let template = "{% for name, list in services | items %}\
+                    {{ name }}={{ list | map(attribute='port') | join(',') }} {% endfor %}";
+    home.write("t", template);
+    let line = "--watch * --watch g@@* --template t=out";
+    let agent = home.start(line);
+    home.wait_for("out", "a=1 b=1 g@@c=3 ");
+    change("POST", "a", 2);
+    change("DELETE", "b", 1);
+    change("POST", "new", 5);
+    home.wait_for("out", "a=1,2 g@@c=3 new=5 ");
+    agent.wait_status("/live", true);
+    drop(agent);
+
+    // The configs and the two groups leave room for only two services.
+    home.remove("out");
+    let configs: String = (0..196).map(|number| format!("--file {number}={number} ")).collect();
+    let agent = home.start(&format!("{line} {configs}"));
+    agent.wait_problem("the group has too many services");
+    until("the limit is counted", || agent.limit_hits("watches") > 0);
+    assert!(!home.path("out").exists());
+}
