@@ -2,6 +2,7 @@
 
 use crate::agent::support::{hosts, instance, publish, start, wait_listed};
 use nacre_testkit::agent::Home;
+use nacre_testkit::http::send;
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::server::{Server, free_port};
 use nacre_testkit::wait::until;
@@ -14,10 +15,17 @@ const PORTS: &str = "{% for _, list in services | items %}{{ list[0].port }}{% e
 fn a_node_without_a_quorum_creates_files_but_replaces_none() {
     let mut cluster = Nodes::start(3);
     until("the cluster accepts the write", || cluster.publish(0, "a", "v1"));
-    let home = Home::new(&cluster.nodes[0].address());
+    let (home, http) = (Home::new(&cluster.nodes[0].address()), free_port());
     home.write("t", "<{{ configs.a }}>");
     let files = "--group g --config a --file a=plain --template t=rendered --timeout 1s";
     home.start(&format!("{files} --cache cache --once")).exits(0);
+    // The cache records that b is absent, as if the quorum had deleted what this node still has.
+    let local = format!("--group g --config b --cache local --http 127.0.0.1:{http}");
+    let agent = home.start(&local);
+    agent.wait_status("/live", true);
+    until("the cache is written", || home.read("local").contains(r#""g@@b":null"#));
+    drop(agent);
+    until("the cluster accepts the write", || cluster.publish(0, "b", "old"));
     cluster.nodes[1..].iter_mut().for_each(Server::kill);
 
     // As if the quorum had sent v2, and the agent was killed before it wrote its cache.
@@ -28,6 +36,9 @@ fn a_node_without_a_quorum_creates_files_but_replaces_none() {
     let agent = home.start(&format!("{files} --file a=new {child}"));
     home.wait_for("seen", "v2<v2>v1");
     agent.wait_problem("cannot confirm");
+    let cached = home.start(&local);
+    cached.wait_problem("cannot confirm");
+    assert_eq!(send(http, "GET", "/nacos/v1/cs/configs?group=g&dataId=b").status, 404);
 
     cluster.nodes[1].begin_again();
     until("the cluster accepts the write", || cluster.publish(0, "a", "v3"));
