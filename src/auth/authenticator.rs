@@ -4,6 +4,7 @@
 
 mod denied_user;
 mod revocation;
+mod shared_check;
 
 use super::credentials::Credentials;
 use super::ext_authz::{Asker, ExtAuthz, Question, Reach, Via};
@@ -27,6 +28,7 @@ use nacre_shards::home::requests;
 use nacre_shards::home::requests::config_batch_listen;
 use nacre_shards::time::Now;
 use revocation::Watchers;
+use shared_check::PendingChecks;
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::future::poll_fn;
@@ -48,6 +50,7 @@ struct Inner {
     tables: Arc<Tables>,
     state: RefCell<State>,
     watchers: Watchers,
+    checks: PendingChecks,
     /// See [`Counts::baselines_full`]. Counted while `state` is borrowed.
     baselines_full: Cell<u64>,
 }
@@ -76,6 +79,8 @@ pub struct Counts {
     pub throttled: u64,
     /// Not compared: the password thread's queue was full.
     pub busy: u64,
+    /// Joined an identical check that was in progress. Also counted by its result.
+    pub shared: u64,
     /// Jobs for which the identity provider's queue had no capacity.
     pub provider_queue_full: u64,
     /// Unbound tokens of names for which the baselines had no capacity.
@@ -175,8 +180,10 @@ impl Authenticator {
         let ext_authz = policy.ext_authz.clone().map(ExtAuthz::new);
         let judges = policy.clients || ext_authz.is_some();
         let (state, watchers) = (RefCell::new(state), Watchers::default());
-        let baselines_full = Cell::new(0);
-        Self(Rc::new(Inner { policy, judges, ext_authz, tables, state, watchers, baselines_full }))
+        let (checks, baselines_full) = (PendingChecks::default(), Cell::new(0));
+        let inner =
+            Inner { policy, judges, ext_authz, tables, state, watchers, checks, baselines_full };
+        Self(Rc::new(inner))
     }
 
     pub fn policy(&self) -> &Policy {
@@ -481,7 +488,7 @@ impl Authenticator {
             from,
             now_ms,
         };
-        let done = self.on_the_thread(Work::Check(attempt)).await;
+        let done = self.check_once(attempt, credential).await;
         let (mut state, all) = (self.0.state.borrow_mut(), self.identities().now());
         let (count, outcome) = match done {
             // The password may have been reset during the comparison.
@@ -490,7 +497,9 @@ impl Authenticator {
             }
             Some(Done::OfDirectory) => (&mut state.counts.right, Ok(self.of_directory(name))),
             Some(Done::Unreachable) => (&mut state.counts.busy, Err(Denial::Unreachable)),
-            Some(Done::Throttled) => (&mut state.counts.throttled, Err(Denial::Throttled)),
+            Some(Done::Throttled | Done::AddressThrottled) => {
+                (&mut state.counts.throttled, Err(Denial::Throttled))
+            }
             Some(_) => (&mut state.counts.wrong, Err(Denial::Unknown)),
             None => (&mut state.counts.busy, Err(Denial::Busy)),
         };
@@ -656,7 +665,8 @@ impl Authenticator {
 
     /// Results of password checks, for the metrics.
     pub fn counts(&self) -> Counts {
-        Counts { baselines_full: self.0.baselines_full.get(), ..self.0.state.borrow().counts }
+        let (baselines_full, shared) = (self.0.baselines_full.get(), self.0.checks.joined.get());
+        Counts { baselines_full, shared, ..self.0.state.borrow().counts }
     }
 
     fn issue(&self, user: &Subject, expires_s: u64) -> Result<String, Denial> {

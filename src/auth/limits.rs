@@ -31,6 +31,10 @@ pub const BCRYPT_COST_MAX: u32 = 12;
 /// How long a correct password is cached, milliseconds.
 pub const PASSWORD_REMEMBERED_MS: u64 = 10_000;
 
+/// Identical password checks of different cores share a comparison if they begin within this time,
+/// milliseconds: about the longest wait for the password thread.
+pub const SAME_BURST_MS: u64 = 3_000;
+
 /// Correct passwords cached by one core. When it is full, expired ones are removed, or else all.
 pub const PASSWORDS_REMEMBERED_MAX: usize = 1_024;
 
@@ -56,8 +60,7 @@ pub const BASELINES_RETRY: Duration = Duration::from_secs(5);
 /// Administrators who are checked for well-known passwords, at 50 ms for each guess.
 pub const KNOWN_PASSWORD_USERS_MAX: usize = 64;
 
-/// Concurrent LDAP logins of a node, each on its own thread. Further ones get 503. A core holds 64
-/// gRPC calls for authentication, so a hung directory leaves room for local users.
+/// Concurrent LDAP logins of a node, each on its own thread. Further ones get 503.
 pub const DIRECTORY_LOGINS_MAX: usize = 32;
 
 /// Messages in the response to one search: two entries, and references to other servers.

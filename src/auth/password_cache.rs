@@ -22,7 +22,7 @@ struct Entry {
 
 impl PasswordCache {
     /// 128 bits under two random keys: an attacker cannot construct a collision.
-    fn digest(&self, login: (&str, &str)) -> u128 {
+    pub fn digest(&self, login: (&str, &str)) -> u128 {
         let [high, low] = self.hashers.each_ref().map(|hasher| hasher.hash_one(login));
         u128::from(high) << 64 | u128::from(low)
     }

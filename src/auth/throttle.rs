@@ -61,8 +61,12 @@ impl Default for Throttle {
 impl Throttle {
     /// Whether another attempt is allowed.
     pub fn admits(&self, user: &str, from: IpAddr, now_ms: u64) -> bool {
+        self.admits_user(user, now_ms) && self.addresses.has_room(self.hash(network(from)), now_ms)
+    }
+
+    /// Whether the user's own failures allow another attempt.
+    pub fn admits_user(&self, user: &str, now_ms: u64) -> bool {
         self.users.has_room(self.hash(user), now_ms)
-            && self.addresses.has_room(self.hash(network(from)), now_ms)
     }
 
     /// Records a failed attempt.

@@ -6,7 +6,7 @@
 
 use super::ldap::{Directory, Verdict};
 use super::limits::{
-    DIRECTORY_LOGINS_MAX, PASSWORD_JOBS_MAX, PROVIDER_JOBS_MAX, PROVIDER_TIMEOUT_MS,
+    DIRECTORY_LOGINS_MAX, PASSWORD_JOBS_MAX, PROVIDER_JOBS_MAX, PROVIDER_TIMEOUT_MS, SAME_BURST_MS,
 };
 use super::oidc::client::{Client, Exchange};
 use super::password::{self, Password};
@@ -14,6 +14,7 @@ use super::throttle::Throttle;
 use super::token::Claims;
 use nacre_runtime::channels::CoreWaker;
 use nacre_shards::auth::Denial;
+use std::collections::VecDeque;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -53,7 +54,7 @@ pub enum Work {
 }
 
 /// Result of a job.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Done {
     Right,
     /// Not a local user's password, but correct for an LDAP user.
@@ -61,8 +62,10 @@ pub enum Done {
     Wrong,
     /// The LDAP directory would have to decide, and did not answer.
     Unreachable,
-    /// Not compared: too many failures before.
+    /// Not compared: too many failures of this user before.
     Throttled,
+    /// Not compared: too many failures from this address before.
+    AddressThrottled,
     /// `None`: the password is not valid, see [`password::check`].
     Hashed(Option<String>),
     /// The identity provider's keys are as recent as they can be.
@@ -144,29 +147,76 @@ pub fn run(
     every: Duration,
     mut meanwhile: impl FnMut(),
 ) {
+    let mut recent = RecentComparisons::default();
     inbox.serve(every, |job| {
-        match job {
-            Some(Job { ticket, work: Work::Hash(Password(password)), results }) => {
-                results.send(ticket, Done::Hashed(password::hash(&password)));
-            }
-            Some(Job { ticket, work: Work::Check(attempt), results }) => {
-                match (check_locally(&attempt, throttle), directory) {
-                    (Done::Wrong, Some(directory)) => {
-                        check_in_directory(attempt, directory, throttle, (ticket, results));
-                    }
-                    (done, _) => results.send(ticket, attempt.finish(done, throttle)),
-                }
-            }
-            _ => {}
+        if let Some(job) = job {
+            execute(job, throttle, directory, &mut recent);
         }
         meanwhile();
     });
 }
 
-fn check_locally(attempt: &Attempt, throttle: &Throttle) -> Done {
-    if !throttle.admits(&attempt.user, attempt.from, attempt.now_ms) {
+/// Executes the queued jobs, and returns their number.
+#[cfg(test)]
+pub(crate) fn run_queued(inbox: &Inbox, throttle: &Arc<Throttle>) -> usize {
+    let recent = &mut RecentComparisons::default();
+    inbox.0.try_iter().fold(0, |count, job| {
+        execute(job, throttle, None, recent);
+        count + 1
+    })
+}
+
+fn execute(
+    Job { ticket, work, results }: Job,
+    throttle: &Arc<Throttle>,
+    directory: Option<&Arc<Directory>>,
+    recent: &mut RecentComparisons,
+) {
+    match work {
+        Work::Hash(Password(password)) => {
+            results.send(ticket, Done::Hashed(password::hash(&password)));
+        }
+        Work::Check(attempt) => match (check_locally(&attempt, throttle, recent), directory) {
+            (Done::Wrong, Some(directory)) => {
+                check_in_directory(attempt, directory, throttle, (ticket, results));
+            }
+            (done, _) => results.send(ticket, attempt.finish(done, throttle)),
+        },
+        Work::Learn | Work::Exchange { .. } => {}
+    }
+}
+
+/// The latest comparisons. Each core submits its own job for a burst of identical checks, and only
+/// the first one is computed.
+#[derive(Default)]
+struct RecentComparisons {
+    hashers: [ahash::RandomState; 2],
+    /// The keyed digest of an attempt, its time, and whether it matched.
+    results: VecDeque<([u64; 2], u64, bool)>,
+}
+
+impl RecentComparisons {
+    fn matches(&mut self, attempt: &Attempt, compare: impl FnOnce() -> bool) -> bool {
+        let Attempt { user, password: Password(password), hash, now_ms, .. } = attempt;
+        let digest = self.hashers.each_ref().map(|hasher| hasher.hash_one((user, password, hash)));
+        let mut same = self.results.iter().filter(|(known, ..)| *known == digest);
+        if let Some(result) = same.find(|(_, at_ms, _)| now_ms.abs_diff(*at_ms) < SAME_BURST_MS) {
+            return result.2;
+        }
+        let matches = compare();
+        self.results.truncate(PASSWORD_JOBS_MAX);
+        self.results.push_front((digest, *now_ms, matches));
+        matches
+    }
+}
+
+fn check_locally(attempt: &Attempt, throttle: &Throttle, recent: &mut RecentComparisons) -> Done {
+    let compare = || password::matches(&attempt.password.0, attempt.hash.as_deref());
+    if !throttle.admits_user(&attempt.user, attempt.now_ms) {
         Done::Throttled
-    } else if password::matches(&attempt.password.0, attempt.hash.as_deref()) {
+    } else if !throttle.admits(&attempt.user, attempt.from, attempt.now_ms) {
+        Done::AddressThrottled
+    } else if recent.matches(attempt, compare) {
         Done::Right
     } else {
         Done::Wrong
@@ -350,15 +400,31 @@ mod tests {
     }
 
     #[test]
+    fn identical_jobs_of_a_burst_are_compared_once() {
+        let mut recent = RecentComparisons::default();
+        assert!(recent.matches(&attempt("p", Some("hash"), 5), || true));
+        for (password, hash, now_ms, is_reused) in [
+            ("q", "hash", 5, false),
+            ("p", "new hash", 5, false),
+            ("p", "hash", 4, true),
+            ("p", "hash", 5 + SAME_BURST_MS, false),
+        ] {
+            let matches = recent.matches(&attempt(password, Some(hash), now_ms), || false);
+            assert_eq!(matches, is_reused, "{password} {hash} {now_ms}");
+        }
+    }
+
+    #[test]
     fn guessing_is_slowed_down_even_with_the_right_one() {
         let throttle = Throttle::default();
         for _ in 0..super::super::limits::USER_FAILURES {
             throttle.failed("u", IpAddr::from([192, 0, 2, 1]), 0);
         }
         let hashed = password::hash("right").unwrap();
-        let early = check_locally(&attempt("right", Some(&hashed), 0), &throttle);
+        let recent = &mut RecentComparisons::default();
+        let early = check_locally(&attempt("right", Some(&hashed), 0), &throttle, recent);
         assert_eq!(early, Done::Throttled);
-        let later = check_locally(&attempt("right", Some(&hashed), 60_000), &throttle);
+        let later = check_locally(&attempt("right", Some(&hashed), 60_000), &throttle, recent);
         assert_eq!(later, Done::Right);
     }
 }

@@ -75,11 +75,12 @@ fn a_hung_directory_does_not_hold_local_logins() {
 fn local_passwords_are_throttled_while_the_directory_is_down() {
     let town =
         Town::guarded_with(&arguments(&settings(&format!("ldap://127.0.0.1:{}", free_port()))));
-    let guess = || post(&town.server, LOGIN, "username=nacos&password=guess", "");
-    // Each 503 is delayed by a second, so the guesses are concurrent.
+    let guess =
+        |number| post(&town.server, LOGIN, &format!("username=nacos&password={number}"), "");
+    // Each 503 is delayed by a second, so the guesses are concurrent. Equal ones would count once.
     until("guessing is throttled", || {
         std::thread::scope(|scope| {
-            let guesses = [(); 16].map(|()| scope.spawn(guess));
+            let guesses = std::array::from_fn::<_, 16, _>(|at| scope.spawn(move || guess(at)));
             let responses = guesses.map(|guess| guess.join().expect("a response"));
             responses.iter().any(|response| response.text().contains("too many failed logins"))
         })

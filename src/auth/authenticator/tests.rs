@@ -1,6 +1,8 @@
 use super::*;
 use crate::oidc::Oidc;
+use crate::throttle::Throttle;
 use crate::{ext_authz, oidc, worker};
+use futures_lite::future::{block_on, poll_once};
 use nacre_proto::request::Kind;
 use nacre_shards::auth::identities::{Rights, Secret};
 use nacre_shards::durable::command::Command;
@@ -83,7 +85,7 @@ fn who_comes_while_the_node_starts_is_told_to_come_again() {
         credentials.add(name, value);
         credentials.add("password", "x");
         let login = authenticator.login(&credentials, IpAddr::from([127, 0, 0, 1]));
-        let denial = futures_lite::future::block_on(login).unwrap_err();
+        let denial = block_on(login).unwrap_err();
         assert_eq!((denial, denial.status()), (Denial::Starting, 503));
     }
 }
@@ -324,4 +326,51 @@ fn a_policy_service_is_asked_about_its_namespaces() {
     let Request::ConfigBatchListen(listen) = request else { panic!("it stays a listen") };
     let left: Vec<_> = listen.contexts.iter().flatten().map(|c| c.tenant.as_deref()).collect();
     assert!(!left.is_empty() && !left.contains(&Some("dev")), "{left:?}");
+}
+
+/// Starts a check of each password from its address, drops the first one, and returns the results
+/// of the others with the number of jobs that the password thread received.
+fn check_concurrently(
+    logins: &[(&'static str, u8)],
+    throttle: Throttle,
+) -> (Vec<Result<(), Denial>>, usize) {
+    let mut town = town();
+    let hash = bcrypt::hash("right", 4).unwrap();
+    town.change(Change::CreateUser { name: "amy", hash: Secret(&hash) });
+    let Fixture { authenticator, _inbox: inbox, .. } = town;
+    let prove = async |(password, host): (&'static str, u8)| {
+        let mut credentials = Credentials::default();
+        credentials.add("username", "amy");
+        credentials.add("password", password);
+        authenticator.prove(&credentials, IpAddr::from([127, 0, 0, host])).await.map(drop)
+    };
+    let mut checks: Vec<_> = logins.iter().map(|login| Box::pin(prove(*login))).collect();
+    assert!(checks.iter_mut().all(|check| block_on(poll_once(check)).is_none()));
+    checks.remove(0);
+    let (mut jobs, throttle) = (0, Arc::new(throttle));
+    let finish = |mut check| loop {
+        jobs += worker::run_queued(&inbox, &throttle);
+        authenticator.collect();
+        if let Some(result) = block_on(poll_once(&mut check)) {
+            return result;
+        }
+    };
+    let results = checks.into_iter().map(finish).collect();
+    (results, jobs)
+}
+
+#[test]
+fn concurrent_identical_passwords_share_one_job() {
+    let logins: Vec<_> = (0..=200).map(|host| ("right", host)).chain([("wrong", 1); 100]).collect();
+    let (results, jobs) = check_concurrently(&logins, Throttle::default());
+    assert_eq!(results, [vec![Ok(()); 200], vec![Err(Denial::Unknown); 100]].concat());
+    assert_eq!(jobs, 2);
+}
+
+#[test]
+fn a_throttled_address_does_not_fail_the_checks_that_joined_its_job() {
+    let throttle = Throttle::default();
+    (0..1_000).for_each(|_| throttle.failed("", IpAddr::from([127, 0, 0, 1]), 0));
+    let (results, jobs) = check_concurrently(&[("right", 1), ("right", 1), ("right", 2)], throttle);
+    assert_eq!((results, jobs), (vec![Err(Denial::Throttled), Ok(())], 2));
 }

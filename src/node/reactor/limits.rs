@@ -99,9 +99,9 @@ pub const LOOKS_UNDER_WAY_MAX: usize = 64;
 /// read before the thread can do other work.
 pub const PAST_ROWS_PER_JOB: usize = 16;
 
-/// Calls of one core that wait for a password comparison, and their bytes in total. SDKs send
-/// tokens, so these are few. Further ones are answered 503.
-pub const HELD_CALLS_MAX: usize = 64;
+/// Calls of one core that wait for a password comparison, and their bytes in total. Calls with the
+/// same password share one comparison. Further ones are answered 503.
+pub const HELD_CALLS_MAX: usize = 4_096;
 pub const HELD_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// Calls of one core that wait for the policy service, and their bytes in total. Each has at least

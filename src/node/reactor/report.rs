@@ -212,6 +212,7 @@ fn open_counters(metrics: &metrics::Core, core_state: &CoreState, owner: &Servic
     let passwords = core_state.authenticator.counts();
     metrics.set(Counter::PasswordsRight, passwords.right);
     metrics.set(Counter::PasswordsWrong, passwords.wrong);
+    metrics.set(Counter::PasswordsShared, passwords.shared);
     metrics.set(Counter::PasswordsThrottled, passwords.throttled);
     metrics.set(Counter::PasswordsBusy, passwords.busy);
     metrics.set(Counter::AuthProviderQueueFull, passwords.provider_queue_full);

@@ -84,6 +84,8 @@ entries! {
         LimitDelayed ["limit" = "delayed_answers"],
         LimitMessage ["limit" = "message_bytes"],
         LimitRequestBytes ["limit" = "request_bytes"],
+        LimitUploads ["limit" = "unfinished_uploads"],
+        LimitOpenFiles ["limit" = "open_files"],
         LimitStreams ["limit" = "streams"],
         LimitHeaderList ["limit" = "header_list"],
         LimitSendBytes ["limit" = "send_bytes"],
@@ -135,6 +137,9 @@ entries! {
         PasswordsWrong ["outcome" = "wrong"],
         PasswordsThrottled ["outcome" = "throttled"],
         PasswordsBusy ["outcome" = "busy"],
+    }
+    "nacre_passwords_shared", "Password checks that joined an identical one in progress" {
+        PasswordsShared []
     }
     "nacre_auth_rejected", "Logins and tokens rejected at a limit, by reason" {
         AuthProviderQueueFull ["reason" = "provider_queue_full"],

@@ -1,0 +1,65 @@
+//! Concurrent checks of the same name and password on one core share one job.
+
+use super::Authenticator;
+use crate::worker::{Attempt, Done, Work};
+use futures_lite::future::BoxedLocal;
+use futures_util::future::{FutureExt, Shared, WeakShared};
+use nacre_shards::auth::Fingerprint;
+use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
+use std::net::IpAddr;
+
+/// The digest of name and password, and the stored credential that they are compared with.
+type Key = (u128, Fingerprint);
+
+/// A job's result, and the address that it was throttled by.
+type Job = BoxedLocal<(Option<Done>, IpAddr)>;
+
+/// The jobs that some task waits for.
+#[derive(Default)]
+pub(super) struct PendingChecks {
+    jobs: RefCell<HashMap<Key, WeakShared<Job>, ahash::RandomState>>,
+    /// Checks that joined a job.
+    pub joined: Cell<u64>,
+}
+
+/// Removes a job when it ends, or when its last task is dropped.
+struct Registration(Authenticator, Key);
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        self.0.0.checks.jobs.borrow_mut().remove(&self.1);
+    }
+}
+
+impl Authenticator {
+    /// The result of an attempt; `None` if the password thread's queue is full.
+    pub(super) async fn check_once(&self, attempt: Attempt, stored: Fingerprint) -> Option<Done> {
+        let digest = self.0.state.borrow().passwords.digest((&attempt.user, &attempt.password.0));
+        loop {
+            match self.join_or_start((digest, stored), &attempt).await {
+                // The failures of another client's address do not count against this one.
+                (Some(Done::AddressThrottled), from) if from != attempt.from => {}
+                (done, _) => return done,
+            }
+        }
+    }
+
+    fn join_or_start(&self, key: Key, attempt: &Attempt) -> Shared<Job> {
+        let checks = &self.0.checks;
+        if let Some(job) = checks.jobs.borrow().get(&key).and_then(WeakShared::upgrade) {
+            checks.joined.set(checks.joined.get() + 1);
+            return job;
+        }
+        let (registration, attempt) = (Registration(self.clone(), key), attempt.clone());
+        let job: Job = Box::pin(async move {
+            let from = attempt.from;
+            let done = registration.0.on_the_thread(Work::Check(attempt)).await;
+            drop(registration);
+            (done, from)
+        });
+        let job = job.shared();
+        checks.jobs.borrow_mut().extend(job.downgrade().map(|job| (key, job)));
+        job
+    }
+}
