@@ -33,5 +33,6 @@ pub mod run;
 pub mod secret_file;
 mod serve;
 mod shared;
+mod shortages;
 pub mod token_key;
 pub mod version;

@@ -6,6 +6,7 @@ use super::message::{self, Code, Query};
 use super::{Dns, Over, tcp};
 use nacre_node::telemetry::counter::Counter;
 use nacre_runtime::executor::{Pollable, connect, within};
+use nacre_runtime::process::open_files;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
@@ -59,7 +60,12 @@ fn is_answer(asked: &[u8], answer: &[u8]) -> bool {
     is_response && answer[..2] == asked[..2] && (is_same || has_none)
 }
 
+fn check_descriptors() -> io::Result<()> {
+    if open_files::admit_outbound() { Ok(()) } else { Err(ErrorKind::QuotaExceeded.into()) }
+}
+
 async fn over_udp(to: SocketAddr, asked: &[u8], out: &mut [u8]) -> io::Result<usize> {
+    check_descriptors()?;
     let any: IpAddr = match to {
         SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
         SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
@@ -87,6 +93,7 @@ async fn over_udp(to: SocketAddr, asked: &[u8], out: &mut [u8]) -> io::Result<us
 }
 
 async fn over_tcp(to: SocketAddr, asked: &[u8], out: &mut [u8]) -> io::Result<usize> {
+    check_descriptors()?;
     let stream = connect(to).await?;
     let mut message = (asked.len() as u16).to_be_bytes().to_vec();
     message.extend_from_slice(asked);

@@ -6,6 +6,7 @@ use super::limits::{
 use super::{Dns, Over, Step, forward};
 use nacre_node::telemetry::counter::Counter;
 use nacre_runtime::executor::{Pollable, sleep, spawn, within, yield_now};
+use nacre_runtime::process::open_files;
 use std::cell::Cell;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{IpAddr, TcpListener, TcpStream};
@@ -37,6 +38,9 @@ pub async fn serve(dns: Rc<Dns>, listener: TcpListener, open: Rc<Cell<usize>>) -
         };
         if open.get() >= CONNECTIONS_MAX {
             dns.metrics.inc(Counter::LimitDnsConnections);
+            continue;
+        }
+        if !open_files::admit_client(&stream) {
             continue;
         }
         let place = Place::take(&open);

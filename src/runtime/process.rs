@@ -7,6 +7,7 @@ pub mod failure;
 pub mod memory;
 pub mod memory_limit;
 pub mod names;
+pub mod open_files;
 pub mod peer;
 pub mod signals;
 pub mod stop;

@@ -10,7 +10,7 @@ use crate::startup::hooks;
 use crate::startup::kubernetes::Kubernetes;
 use crate::startup::remembered::Remembered;
 use crate::startup::shared::Shared;
-use crate::startup::{ai, listen, passwords};
+use crate::startup::{ai, listen, passwords, shortages};
 use futures_lite::future;
 use nacre_api::http_api::{Api, consul};
 use nacre_api::local_admin::handler::{self, AdminHandler};
@@ -248,6 +248,8 @@ fn start_node_tasks(shared: &Shared, api: &Api) {
     executor::spawn(consul::remove_dead_instances(api.clone())).detach();
     let (budget, members) = (shared.tables.budget().clone(), shared.facts.members.clone());
     executor::spawn(budget::monitor(budget, shared.node.clone(), members)).detach();
+    let members = shared.facts.members.clone();
+    executor::spawn(shortages::monitor(shared.metrics.core(0), members)).detach();
     executor::spawn(history::sample(Arc::clone(&shared.metrics), shared.epoch)).detach();
     hooks::follow_rules(&shared.settings, &shared.facts.limits);
     let tls = &shared.settings.tls;

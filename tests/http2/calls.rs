@@ -359,6 +359,26 @@ fn a_request_that_does_not_end_is_given_up() {
 }
 
 #[test]
+fn a_message_of_a_stream_that_does_not_end_is_given_up() {
+    let mut wire = Wire::new();
+    wire.send([call(1, "/bidi"), frame(DATA, 0, 1, &message(b"a"))].concat());
+    wire.now_ms += 100_000;
+    wire.check().unwrap();
+    wire.send(frame(DATA, 0, 1, &message(b"abc")[..6]));
+    let due = wire.now_ms + 60_000;
+    assert!(wire.connection.next_check(&wire.codec).unwrap() <= due);
+    wire.now_ms = due - 1;
+    wire.send(frame(DATA, 0, 1, b"b"));
+    wire.check().unwrap();
+    assert_eq!((wire.codec.body_bytes(), wire.connection.streams()), (7, 1));
+    wire.now_ms = due;
+    wire.check().unwrap();
+    assert!(wire.told().iter().any(|frame| frame.contains("grpc-status=4")));
+    assert_eq!(wire.noted(), ["message 1 a", "reset 1"]);
+    assert_eq!((wire.codec.body_bytes(), wire.connection.streams()), (0, 0));
+}
+
+#[test]
 fn a_cancelled_call_is_taken_from_the_service() {
     let mut wire = Wire::new();
     wire.send([call(1, "/unary"), frame(DATA, 0, 1, &message(b"abc")[..6])].concat());

@@ -3,6 +3,7 @@
 use super::limits::{ANSWER_MS, CONNECT_MS, QUERY_MS, READ_BYTES};
 use super::{PREFER_MINIMAL, get, grpc, query};
 use nacre_runtime::executor::{Pollable, connect, within};
+use nacre_runtime::process::open_files;
 use nacre_shards::health::check::Outcome;
 use nacre_shards::health::probe::{Get, Probe};
 use rustix::io::Errno;
@@ -21,6 +22,9 @@ pub(super) trait Conversation {
 
 /// Runs a check. Takes at most [`CONNECT_MS`] and [`ANSWER_MS`] or [`QUERY_MS`], or `GRPC_MS`.
 pub(super) async fn ask(to: SocketAddr, probe: &Probe) -> Outcome {
+    if !open_files::admit_outbound() {
+        return Outcome::Unable;
+    }
     if let Probe::Grpc(service) = probe {
         // Boxed, so that other checks do not pay for the size of this future.
         return Box::pin(grpc::check(to, service)).await;

@@ -3,6 +3,7 @@
 use super::compress::Encoding;
 use super::timeout;
 use crate::http2::hpack::{Atoms, Head};
+use crate::upload::Upload;
 
 /// The kind of a method.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -42,6 +43,9 @@ pub struct Gather {
     pub bytes: Vec<u8>,
     /// The length of prefix and message; 0 until the prefix is complete.
     pub wanted: usize,
+    /// When its first byte was received.
+    pub begun_ms: u32,
+    pub(crate) upload: Upload,
 }
 
 /// What the gRPC layer keeps of a stream. Small, because idle connections have streams too.

@@ -3,6 +3,7 @@
 use super::call::Gather;
 use super::limits::{Limits, SPARE_BUFFER_BYTES_MAX, SPARE_BUFFERS_MAX};
 use crate::http2;
+use crate::upload::Upload;
 
 /// Counters of the calls of one core. Plain numbers without atomics, because only one core uses
 /// them.
@@ -83,14 +84,16 @@ impl Codec {
     }
 
     pub(super) fn take_buffer(&mut self) -> Box<Gather> {
-        self.spare.pop().unwrap_or_default()
+        let mut buffer = self.spare.pop().unwrap_or_default();
+        buffer.begun_ms = self.http2.now_ms;
+        buffer
     }
 
     pub(super) fn give_buffer(&mut self, mut buffer: Box<Gather>) {
         let small = buffer.bytes.capacity() <= SPARE_BUFFER_BYTES_MAX;
         if small && self.spare.len() < SPARE_BUFFERS_MAX {
             buffer.bytes.clear();
-            buffer.wanted = 0;
+            (buffer.wanted, buffer.upload) = (0, Upload::default());
             self.spare.push(buffer);
         }
     }

@@ -122,7 +122,7 @@ impl Connection {
             }
         }
         let unfinished = self.http2.unfinished() > usize::from(self.resting);
-        if unfinished {
+        if unfinished || self.body_bytes > 0 {
             self.note_due(codec.http2.now_ms.wrapping_add(codec.limits.request_ms));
         }
         Ok(Progress { incomplete: unfinished || self.http2.is_waiting() })

@@ -7,10 +7,11 @@ pub const MESSAGE_BYTES_MAX: usize = 10_485_760;
 /// Buffered request bytes of a connection: one message of maximum size and some smaller ones.
 /// Above: RESOURCE_EXHAUSTED.
 pub const CONNECTION_BODY_BYTES_MAX: usize = 16 << 20;
-/// Buffered request bytes of a core: 24 messages of maximum size. Above: RESOURCE_EXHAUSTED.
-pub const CORE_BODY_BYTES_MAX: usize = 256 << 20;
-/// Time limit for receiving a unary request: a message of maximum size at 170 KB/s. Above:
-/// DEADLINE_EXCEEDED.
+/// Buffered request bytes of a core: 24 messages of maximum size, and a fifth that only small
+/// messages may use. Above: RESOURCE_EXHAUSTED.
+pub const CORE_BODY_BYTES_MAX: usize = 320 << 20;
+/// Time limit for receiving a unary request, or one message of a stream: a message of maximum size
+/// at 170 KB/s. Above: DEADLINE_EXCEEDED.
 pub const REQUEST_MS: u32 = 60_000;
 /// Maximum length of `grpc-message` before percent-encoding; it is sent in a header list.
 pub const STATUS_TEXT_BYTES_MAX: usize = 1_024;

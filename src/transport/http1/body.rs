@@ -1,6 +1,7 @@
 //! Reads request bodies into memory, up to a limit.
 
-use bytes::{Bytes, BytesMut};
+use crate::upload::{self, Upload};
+use bytes::Bytes;
 use hyper::body::Body;
 use nacre_runtime::heap;
 use std::cell::Cell;
@@ -15,7 +16,8 @@ pub enum BodyRefusal {
     TooLong,
     /// The client sent something other than it announced, or disconnected.
     Broken,
-    /// The bodies of this core use up their shared budget, or memory is low. Answer 503.
+    /// The bodies of this core use up their shared budget, too many uploads are unfinished, or
+    /// memory is low. Answer 503.
     NoRoom,
 }
 
@@ -36,9 +38,13 @@ impl Room {
         self.whole - self.left.get()
     }
 
-    fn take(&self, bytes: usize) -> bool {
-        let left = self.left.get().checked_sub(bytes);
-        left.inspect(|left| self.left.set(*left)).is_some()
+    /// Takes `bytes` more for a body that then has `body_bytes`.
+    fn take(&self, bytes: usize, body_bytes: usize) -> bool {
+        let fits = self.taken() + bytes <= upload::usable(self.whole, body_bytes);
+        if fits {
+            self.left.set(self.left.get() - bytes);
+        }
+        fits
     }
 
     fn give_back(&self, bytes: usize) {
@@ -82,8 +88,8 @@ where
     let mut kept = BufferedBody { bytes: Bytes::new(), taken: 0, room: room.clone() };
     let taken = &mut kept.taken;
     let bytes = pieces(body, bytes_max, |bytes| {
-        let has_room =
-            heap::admit_request(room.taken() + bytes, *taken + bytes) && room.take(bytes);
+        let has_room = heap::admit_request(room.taken() + bytes, *taken + bytes)
+            && room.take(bytes, *taken + bytes);
         *taken += if has_room { bytes } else { return false };
         true
     })
@@ -115,28 +121,29 @@ where
         return Err(BodyRefusal::TooLong);
     }
     let mut first: Option<Bytes> = None;
-    let mut joined = BytesMut::new();
+    let (mut joined, mut upload) = (Vec::new(), Upload::default());
+    let expected = body.size_hint().exact().map_or(bytes_max, |bytes| bytes as usize);
     while let Some(frame) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
         let frame = frame.map_err(|_| BodyRefusal::Broken)?;
         let Ok(data) = frame.into_data() else { continue };
-        let so_far = first.as_ref().map_or(0, Bytes::len) + joined.len();
-        if so_far + data.len() > bytes_max {
+        let received = first.as_ref().map_or(0, Bytes::len) + joined.len() + data.len();
+        if received > bytes_max {
             return Err(BodyRefusal::TooLong);
         }
-        if !has_room(data.len()) {
+        let is_exempt = received <= upload::EXEMPT_BYTES || body.is_end_stream();
+        if !(is_exempt || upload.grow_to(received)) || !has_room(data.len()) {
             return Err(BodyRefusal::NoRoom);
         }
         // A body of one piece, the common case, is not copied.
         match first.take() {
             None if joined.is_empty() => first = Some(data),
-            None => joined.extend_from_slice(&data),
-            Some(piece) => {
-                joined.extend_from_slice(&piece);
-                joined.extend_from_slice(&data);
+            earlier => {
+                upload::append(&mut joined, &earlier.unwrap_or_default(), expected);
+                upload::append(&mut joined, &data, expected);
             }
         }
     }
-    Ok(first.unwrap_or_else(|| joined.freeze()))
+    Ok(first.unwrap_or_else(|| joined.into()))
 }
 
 #[cfg(test)]
@@ -190,6 +197,15 @@ mod tests {
         assert_eq!(room.taken(), 3, "what was refused is given back");
         drop(first);
         assert_eq!(room.taken(), 0);
+    }
+
+    #[test]
+    fn large_bodies_leave_room_for_small_ones() {
+        let room = Room::new(25_000);
+        let read = |bytes| block_on(read_within(Pieces([Ok(bytes)].into()), 25_000, &room));
+        let _large = read(&[7; 20_000]).unwrap();
+        assert_eq!(read(&[7; 5_000]).map(drop), Err(BodyRefusal::NoRoom));
+        assert_eq!(read(&[7; 4_000]).map(drop), Ok(()));
     }
 
     #[test]

@@ -14,6 +14,7 @@ use hyper::{StatusCode, Version, header};
 use nacre_runtime::executor;
 use nacre_runtime::executor::Pollable;
 use nacre_runtime::heap;
+use nacre_runtime::process::open_files;
 use rustix::io::Errno;
 use rustix::net::{SocketFlags, accept_with};
 use std::cell::Cell;
@@ -31,7 +32,7 @@ use std::time::Duration;
 #[derive(Debug, Default)]
 pub struct Counters {
     pub accepted: Cell<u64>,
-    /// Closed at once: the connection limit was reached.
+    /// Closed at once: the connection limit was reached, or memory or descriptors are short.
     pub refused: Cell<u64>,
     /// The kernel refused an accept.
     pub accept_errors: Cell<u64>,
@@ -113,7 +114,8 @@ impl Server {
             let stream = match future::or(until.as_mut(), accept).await {
                 Accepted::Stop(_) => return Ok(()),
                 Accepted::Stream(Ok(stream)) => stream,
-                Accepted::Stream(Err(_)) => {
+                Accepted::Stream(Err(error)) => {
+                    open_files::note_accept_error(error.raw_os_error());
                     count(&self.counters().accept_errors);
                     executor::sleep(Duration::from_millis(limits::ACCEPT_RETRY_MS)).await;
                     continue;
@@ -129,7 +131,8 @@ impl Server {
         F: Future<Output = Reply> + 'static,
     {
         let has_memory = || self.connections() < UNCHECKED_CONNECTIONS || heap::admit(0);
-        let Some(place) = self.watches.enter().filter(|_| has_memory()) else {
+        let has_resources = |_: &Place| has_memory() && open_files::admit_client(&stream);
+        let Some(place) = self.watches.enter().filter(has_resources) else {
             count(&self.counters().refused);
             return;
         };

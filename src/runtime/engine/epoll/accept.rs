@@ -3,6 +3,7 @@
 use super::{Engine, NEWS, source};
 use crate::engine::limits::{ACCEPT_RETRY_MS, ACCEPTS_IN_FLIGHT};
 use crate::engine::{Handler, Socket};
+use crate::process::open_files;
 use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::io::Errno;
 use rustix::net::{SocketFlags, acceptfrom_with};
@@ -22,7 +23,9 @@ impl Engine {
         for _ in 0..ACCEPTS_IN_FLIGHT {
             let Some(listener) = self.listeners.get(listener) else { return };
             let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
-            match acceptfrom_with(&listener.fd, flags) {
+            let accepted = acceptfrom_with(&listener.fd, flags);
+            match accepted.inspect_err(|it| open_files::note_accept_error(Some(it.raw_os_error())))
+            {
                 Ok((fd, peer)) => {
                     let peer = peer.and_then(|peer| SocketAddr::try_from(peer).ok());
                     // Does not happen with TCP.
@@ -68,7 +71,7 @@ impl Engine {
     }
 
     fn take(&mut self, fd: OwnedFd, peer: SocketAddr, handler: &mut impl Handler) {
-        if self.occupied() >= self.connections_max as usize {
+        if self.occupied() >= self.connections_max as usize || !open_files::admit_client(&fd) {
             self.sends.counters.turned_away += 1;
             return;
         }

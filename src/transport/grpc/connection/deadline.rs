@@ -120,19 +120,24 @@ fn due(stream: &Stream<Call>, now: u32, request_ms: u32) -> Due {
     let age = now.wrapping_sub(call.begun_ms);
     let ended = stream.is(REMOTE_CLOSED);
     let unary = call.method.kind == Kind::Unary;
-    let request_late = !ended && (unary || call.stage == Stage::Over);
+    // An open stream may be silent forever, but not within a message.
+    let unfinished_since = match &call.gather {
+        _ if ended => None,
+        _ if unary || call.stage == Stage::Over => Some(call.begun_ms),
+        gather => gather.as_ref().map(|gather| gather.begun_ms),
+    };
+    let request_left = unfinished_since.map(|at| request_ms.saturating_sub(now.wrapping_sub(at)));
     match call.stage {
-        Stage::Over if request_late && age >= request_ms => Due::Lingers,
-        Stage::Reading if request_late && age >= request_ms => Due::Expired,
+        Stage::Over if request_left == Some(0) => Due::Lingers,
+        Stage::Reading if request_left == Some(0) => Due::Expired,
         Stage::Reading | Stage::Serving if call.timeout_ms > 0 && age >= call.timeout_ms => {
             Due::Expired
         }
         _ => {
             let timeout = call.timeout_ms > 0 && call.stage != Stage::Over;
-            let until_timeout = timeout.then_some(call.timeout_ms);
-            let until_request = request_late.then_some(request_ms);
-            let soonest = until_timeout.into_iter().chain(until_request).min();
-            soonest.map_or(Due::Never, |after| Due::At(call.begun_ms.wrapping_add(after)))
+            let timeout_left = timeout.then(|| call.timeout_ms - age);
+            let soonest = timeout_left.into_iter().chain(request_left).min();
+            soonest.map_or(Due::Never, |left| Due::At(now.wrapping_add(left)))
         }
     }
 }

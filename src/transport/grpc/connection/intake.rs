@@ -4,6 +4,7 @@ use super::*;
 use crate::grpc::call::Gather;
 use crate::grpc::compress::{self, Encoding, InflateError};
 use crate::grpc::message::{PREFIX_BYTES, Prefix};
+use crate::upload;
 use nacre_runtime::heap;
 
 /// Why a request is refused. It is answered with a status; the connection stays open.
@@ -178,16 +179,19 @@ impl<S: Service> Intake<'_, S> {
         let Some(gather) = &mut self.call.gather else { return Ok(rest) };
         let bytes = (wanted - gather.bytes.len()).min(rest.len());
         let limits = &self.codec.limits;
-        if *self.body_bytes as usize + bytes > limits.connection_body_bytes_max
-            || self.codec.body_bytes + bytes > limits.core_body_bytes_max
-            || !heap::admit_request(self.codec.body_bytes + bytes, gather.bytes.len() + bytes)
+        let (message, connection) = (gather.bytes.len() + bytes, *self.body_bytes as usize + bytes);
+        let core = self.codec.body_bytes + bytes;
+        if connection > limits.connection_body_bytes_max
+            || core > upload::usable(limits.core_body_bytes_max, connection)
+            || !heap::admit_request(core, message)
+            || connection > upload::EXEMPT_BYTES && !gather.upload.grow_to(message)
         {
             return Err(Refusal::NoRoom);
         }
         *self.body_bytes += bytes as u32;
         self.codec.body_bytes += bytes;
         let (part, left) = rest.split_at(bytes);
-        gather.bytes.extend_from_slice(part);
+        upload::append(&mut gather.bytes, part, wanted);
         Ok(left)
     }
 

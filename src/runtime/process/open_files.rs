@@ -1,0 +1,67 @@
+//! Keeps file descriptors in reserve for peers, storage and the admin socket.
+//!
+//! The kernel always allocates the lowest free descriptor number. Clients never keep one of the
+//! highest numbers, so those remain for the node itself, and nothing has to be counted.
+
+use rustix::io::{Errno, fcntl_dupfd_cloexec};
+use rustix::process::{Resource, getrlimit};
+use std::os::fd::{AsFd, AsRawFd};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+static REJECTIONS: AtomicU64 = AtomicU64::new(0);
+
+/// The current limit; an operator may raise it while the node runs.
+pub fn limit() -> u64 {
+    getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
+}
+
+/// The descriptors that client connections may not use.
+pub fn reserve(limit: u64) -> u64 {
+    (limit / 16).clamp(128, 4_096).min(limit / 4)
+}
+
+/// Whether a client's connection may stay open. Counts a rejection otherwise.
+pub fn admit_client(socket: impl AsFd) -> bool {
+    let limit = limit();
+    counted(number(socket) < limit - reserve(limit))
+}
+
+/// Whether a health check or a forwarded query may open a socket. Clients cause these, so they get
+/// only half of the reserve. Counts a rejection otherwise.
+pub fn admit_outbound() -> bool {
+    let limit = limit();
+    counted(match fcntl_dupfd_cloexec(std::io::stderr(), 0) {
+        Ok(lowest_free) => number(lowest_free) < limit - reserve(limit) / 2,
+        Err(error) => error != Errno::MFILE,
+    })
+}
+
+/// Counts a failed accept as a rejection if no descriptor was left.
+pub fn note_accept_error(errno: Option<i32>) {
+    counted(!matches!(errno, Some(libc::EMFILE | libc::ENFILE)));
+}
+
+/// Sockets that were rejected for lack of descriptors.
+pub fn rejections() -> u64 {
+    REJECTIONS.load(Relaxed)
+}
+
+fn number(descriptor: impl AsFd) -> u64 {
+    descriptor.as_fd().as_raw_fd() as u64
+}
+
+fn counted(is_admitted: bool) -> bool {
+    if !is_admitted {
+        REJECTIONS.fetch_add(1, Relaxed);
+    }
+    is_admitted
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_reserve_grows_with_the_limit_and_leaves_most_to_clients() {
+        let limits = [256, 1_024, 20_000, 1 << 20, u64::MAX];
+        assert_eq!(limits.map(super::reserve), [64, 128, 1_250, 4_096, 4_096]);
+    }
+}

@@ -1,0 +1,46 @@
+//! Reports the node-wide limits on open files and unfinished uploads.
+
+use nacre_node::telemetry::counter::Counter;
+use nacre_node::telemetry::members::Members;
+use nacre_node::telemetry::metrics::Core;
+use nacre_runtime::executor::{now, sleep};
+use nacre_runtime::process::open_files;
+use nacre_transport::upload;
+use std::time::Duration;
+
+const UPDATE_EVERY: Duration = Duration::from_millis(250);
+
+/// The alert stays raised for this long after a rejection.
+const ALERT_HOLD: Duration = Duration::from_secs(30);
+
+const ALERT: &str = "open-files";
+const MESSAGE: &str = "the limit of open files is reached and new client connections are closed; \
+                       raise it (ulimit -n, or LimitNOFILE in systemd)";
+
+/// Runs on one core, as long as that does.
+pub async fn monitor(metrics: Core, members: Members) {
+    let (mut rejections, mut reached_at) = (0, None);
+    loop {
+        sleep(UPDATE_EVERY).await;
+        let current = open_files::rejections();
+        if std::mem::replace(&mut rejections, current) != current {
+            reached_at = Some(now());
+        }
+        let is_raised = reached_at.is_some_and(|at| now() - at < ALERT_HOLD);
+        match (members.set_alert(ALERT, is_raised.then(|| MESSAGE.to_owned())), is_raised) {
+            (true, true) => {
+                let limit = open_files::limit();
+                let reserved = open_files::reserve(limit);
+                tracing::warn!(
+                    target: "nacre::boot::budget", alert = ALERT, limit, reserved, "{MESSAGE}"
+                );
+            }
+            (true, false) => {
+                tracing::info!(target: "nacre::boot::budget", alert = ALERT, "alert resolved");
+            }
+            (false, _) => {}
+        }
+        metrics.set(Counter::LimitOpenFiles, rejections);
+        metrics.set(Counter::LimitUploads, upload::rejections());
+    }
+}

@@ -1,0 +1,119 @@
+//! Bounds the number and the memory of a node's unfinished request bodies, over HTTP/1 and gRPC.
+//!
+//! They are buffered before their sender is authenticated, so they must neither block the growth of
+//! state nor displace ordinary requests. Each protocol has its own deadline.
+
+use nacre_runtime::heap;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+/// A connection may always buffer this much, so that heartbeats and registrations that arrive in
+/// two packets are served whatever other clients do. The connection limits bound the total.
+pub const EXEMPT_BYTES: usize = 4 << 10;
+
+/// Unfinished bodies of a node, other than exempt ones.
+const UPLOADS_MAX: u64 = 32_768;
+
+/// An upload always continues while the others take at most this share of the heap limit. One of up
+/// to [`heap::UNCHECKED_BYTES`] continues up to twice that, so large ones cannot displace it.
+const GUARANTEED_PERCENT: u64 = 6;
+
+/// Beyond that, all uploads may take this share, while the heap is below
+/// [`OPPORTUNISTIC_HEAP_PERCENT`] of its limit. That is below the use at which state may not grow.
+const OPPORTUNISTIC_PERCENT: u64 = 25;
+const OPPORTUNISTIC_HEAP_PERCENT: u64 = 60;
+
+static UPLOADS: AtomicU64 = AtomicU64::new(0);
+static BYTES: AtomicU64 = AtomicU64::new(0);
+static REJECTIONS: AtomicU64 = AtomicU64::new(0);
+
+/// The share of one unfinished body, until it is dropped.
+#[derive(Debug, Default)]
+pub(crate) struct Upload {
+    bytes: u64,
+}
+
+impl Upload {
+    /// Whether the body may stay buffered with this many bytes. Counts a rejection otherwise.
+    pub fn grow_to(&mut self, bytes: usize) -> bool {
+        let added = (bytes as u64).saturating_sub(self.bytes);
+        if added == 0 {
+            return true;
+        }
+        let earlier_uploads = if self.bytes == 0 { UPLOADS.fetch_add(1, Relaxed) } else { 0 };
+        let others = BYTES.fetch_add(added, Relaxed) - self.bytes;
+        self.bytes += added;
+        let fits = fits(earlier_uploads, self.bytes, others, (heap::allocated(), heap::limit()));
+        if !fits {
+            REJECTIONS.fetch_add(1, Relaxed);
+        }
+        fits
+    }
+}
+
+impl Drop for Upload {
+    fn drop(&mut self) {
+        if self.bytes > 0 {
+            UPLOADS.fetch_sub(1, Relaxed);
+            BYTES.fetch_sub(self.bytes, Relaxed);
+        }
+    }
+}
+
+fn fits(earlier_uploads: u64, own: u64, others: u64, (allocated, limit): (u64, u64)) -> bool {
+    let share = |percent| limit / 100 * percent;
+    let factor = if own <= heap::UNCHECKED_BYTES as u64 { 2 } else { 1 };
+    let is_spare = own + others <= share(OPPORTUNISTIC_PERCENT)
+        && allocated <= share(OPPORTUNISTIC_HEAP_PERCENT);
+    earlier_uploads < UPLOADS_MAX && (others <= share(GUARANTEED_PERCENT * factor) || is_spare)
+}
+
+/// The part of a core's budget for request bodies that a buffer of this size may fill. The last
+/// fifth is for exempt ones.
+pub(crate) fn usable(budget: usize, bytes: usize) -> usize {
+    if bytes <= EXEMPT_BYTES { budget } else { budget - budget / 5 }
+}
+
+/// Appends to a body that will have at most `bytes_max` bytes, without allocating beyond that.
+pub(crate) fn append(body: &mut Vec<u8>, part: &[u8], bytes_max: usize) {
+    let needed = body.len() + part.len();
+    if needed > body.capacity() {
+        body.reserve_exact((2 * body.capacity()).min(bytes_max).max(needed) - body.len());
+    }
+    body.extend_from_slice(part);
+}
+
+/// Uploads that were rejected.
+pub fn rejections() -> u64 {
+    REJECTIONS.load(Relaxed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn uploads_are_bounded_in_number_and_memory() {
+        const MB: u64 = 1_000_000;
+        for (earlier_uploads, own, others, allocated, expected) in [
+            (0, 33 * MB, 0, 90 * MB, true),
+            (0, 33 * MB, 6 * MB, 90 * MB, true),
+            (0, MB, 7 * MB, 60 * MB, true),
+            (0, MB, 7 * MB, 61 * MB, false),
+            (0, MB, 25 * MB, 30 * MB, false),
+            (0, 50_000, 12 * MB, 90 * MB, true),
+            (0, 50_000, 13 * MB, 90 * MB, false),
+            (UPLOADS_MAX - 1, 5_000, 0, 0, true),
+            (UPLOADS_MAX, 5_000, 0, 0, false),
+        ] {
+            let actual = fits(earlier_uploads, own, others, (allocated, 100 * MB));
+            assert_eq!(actual, expected, "{earlier_uploads} {own} {others} {allocated}");
+        }
+    }
+
+    #[test]
+    fn a_buffer_does_not_outgrow_its_body() {
+        let mut body = Vec::new();
+        (0..9).for_each(|_| append(&mut body, &[7; 100], 900));
+        assert_eq!((body.len(), body.capacity()), (900, 900));
+    }
+}
