@@ -181,7 +181,7 @@ pub struct OpenSettings {
     pub console: bool,
     /// Whether Prometheus may discover instances.
     pub discovery: bool,
-    /// Whether the Consul API for Dapr is served.
+    /// Whether the Consul API is served.
     pub consul: bool,
     pub consul_remove_after_s: u64,
     /// Whether the console's pages are shown.

@@ -4,6 +4,7 @@
 // Tests may wait and read the time; code on a core may not.
 mod alerts;
 mod console;
+mod consul;
 mod dapr;
 mod dns;
 mod envoy;

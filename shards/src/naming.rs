@@ -9,6 +9,7 @@ pub mod fuzzy;
 pub mod host;
 pub mod labels;
 pub(crate) mod names;
+pub mod namespace_revisions;
 pub(crate) mod publishers;
 pub mod replicated;
 pub mod rules;

@@ -43,6 +43,7 @@ use crate::message::event::Cause;
 use crate::message::waiter::{QueryPurpose, Waiter};
 use crate::message::{CoreReply, CoreRequest, ResponseWriter, Retain};
 use crate::naming::host::{Host, Publication};
+use crate::naming::namespace_revisions::NamespaceRevisions;
 use crate::naming::publishers::Put;
 use crate::naming::rules::Rules;
 use crate::naming::services::{Service, ServiceId, Services, ViewContext};
@@ -136,6 +137,7 @@ struct Changes {
     revision: u64,
     /// New revisions are higher than this one.
     floor: u64,
+    namespaces: Arc<NamespaceRevisions>,
 }
 
 impl Changes {
@@ -144,6 +146,7 @@ impl Changes {
     fn change(&mut self, now: Now, id: ServiceId, service: &mut Service) {
         service.changed(now.tick_ms, now.unix_ms.max(self.floor + 1));
         self.revision = self.revision.max(service.revision);
+        self.namespaces.advance(service.key.namespace());
         for home in service.interest.iter() {
             if service.dirty.insert(home) {
                 self.dirty[usize::from(home.0)].push_back(id);
@@ -184,6 +187,7 @@ impl OwnerState {
                 polled: VecDeque::new(),
                 revision: 0,
                 floor: 0,
+                namespaces: Arc::default(),
             },
             listing: Listing::new(map, &rules),
             publications: 0,

@@ -331,7 +331,7 @@ keys! {
     HTTP_CONNECTIONS = "nacre.http.connection.max", [], count(16, 1_048_576), "16384",
         "Maximum number of HTTP connections per core. Further connections are closed.";
     CONSUL = "nacre.consul.enabled", [], Shape::Flag, "false",
-        "Serve the part of Consul's API that Dapr's name resolver uses, on the HTTP port.";
+        "Serve Consul's catalog, and the calls of Dapr's name resolver, on the HTTP port.";
     CONSUL_REMOVE_AFTER = "nacre.consul.remove-after-seconds", [],
         Shape::Whole { min: 1, max: 31_536_000, unit: "seconds" }, "86400",
         "How long a Dapr sidecar may be unreachable before its instance is removed.";

@@ -44,6 +44,7 @@ fn followers_that_lose_each_other_shed_their_subscribers_and_delete_no_override(
         "nacre.cluster.state-check-interval-ms=0",
         "nacos.naming.clean.expired-metadata.interval=100",
         "nacos.naming.clean.expired-metadata.expired-time=2000",
+        "nacre.consul.enabled=true",
     ]);
     let subscriber = connect(&bed, first);
     subscriber.subscribe(&ServiceName::public("other"), "").expect("subscribe");
@@ -62,6 +63,9 @@ fn followers_that_lose_each_other_shed_their_subscribers_and_delete_no_override(
     assert!(bed[first].status().json["alerts"]["incomplete-view"].is_string());
     let list = send(&bed, first, "GET", "/nacos/v1/ns/instance/list", &disable[..1]);
     assert_eq!(list.status, 503);
+    for path in ["/v1/catalog/services", "/v1/health/service/orders"] {
+        assert_eq!(send(&bed, first, "GET", path, &[]).status, 503, "{path}");
+    }
     let [querier, newcomer] = [first; 2].map(|node| connect(&bed, node));
     assert!(querier.query(&ServiceName::public("orders"), "", false).is_err());
     assert!(newcomer.subscribe(&ServiceName::public("orders"), "").is_err());

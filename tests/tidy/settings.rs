@@ -45,7 +45,7 @@ const SECTIONS: &[(&str, &[&str])] = &[
             "nacos.plugin.auth.nacos.anonymous.",
         ],
     ),
-    ("Dapr", &["nacre.consul."]),
+    ("Consul and Dapr", &["nacre.consul."]),
     ("DNS", &["nacre.dns.", "nacos.naming.dns."]),
     ("Service mesh", &["nacos.istio.", "nacos.extension.naming.istio.", "nacre.xds."]),
     ("Kubernetes", &["nacre.kubernetes.", "nacos.k8s."]),

@@ -82,7 +82,7 @@ fn promtool_has_nothing_against_the_metrics() {
 }
 
 /// A Prometheus server; killed on drop.
-struct Prometheus {
+pub struct Prometheus {
     child: Child,
     port: u16,
     home: Directory,
@@ -91,8 +91,6 @@ struct Prometheus {
 impl Prometheus {
     /// Scrapes the nodes, and discovers the instances that are registered on the first one.
     fn watching(nodes: &[Server]) -> Self {
-        let home = Directory::new("prometheus");
-        let config = home.path().join("prometheus.yml");
         let targets: Vec<_> = nodes.iter().map(Server::address).collect();
         let address = &targets[0];
         let text = format!(
@@ -106,10 +104,16 @@ impl Prometheus {
              \x20 http_sd_configs:\n\
              \x20 - {{url: 'http://{address}/nacos/prometheus', refresh_interval: 1s}}\n"
         );
+        Self::start("prometheus", &text)
+    }
+
+    pub fn start(program: &str, text: &str) -> Self {
+        let home = Directory::new("prometheus");
+        let config = home.path().join("prometheus.yml");
         fs::write(&config, text).expect("write the configuration");
         let port = free_port();
         let log = fs::File::create(home.path().join("log")).expect("make its log");
-        let child = Command::new("prometheus")
+        let child = Command::new(program)
             .arg(format!("--config.file={}", config.display()))
             .arg(format!("--storage.tsdb.path={}", home.path().join("tsdb").display()))
             .arg(format!("--web.listen-address=127.0.0.1:{port}"))
@@ -127,7 +131,7 @@ impl Prometheus {
         prometheus
     }
 
-    fn log(&self) -> String {
+    pub fn log(&self) -> String {
         fs::read_to_string(self.home.path().join("log")).unwrap_or_default()
     }
 
@@ -136,14 +140,14 @@ impl Prometheus {
     }
 
     /// The `data` in an answer of its API.
-    fn api(&self, target: &str) -> Value {
+    pub fn api(&self, target: &str) -> Value {
         let json = self.get(target).unwrap_or_else(|| panic!("no response\n{}", self.log())).json();
         assert_eq!(json["status"], "success", "{target}: {json}");
         json["data"].clone()
     }
 
     /// The current result of a query.
-    fn query(&self, query: &str) -> Vec<Value> {
+    pub fn query(&self, query: &str) -> Vec<Value> {
         let escaped: String = query.bytes().map(|byte| format!("%{byte:02X}")).collect();
         let data = self.api(&format!("/api/v1/query?query={escaped}"));
         data["result"].as_array().expect("a list").clone()

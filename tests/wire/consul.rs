@@ -13,11 +13,11 @@ use std::collections::BTreeSet;
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-const ENABLED: [&str; 2] = ["-D", "nacre.consul.enabled=true"];
+pub const ENABLED: [&str; 2] = ["-D", "nacre.consul.enabled=true"];
 const REGISTER: &str = "/v1/agent/service/register";
 const LIMITS: &str = r#"nacre_limit_reached_total{limit="rows_of_a_list"}"#;
 
-fn start(settings: &[&str]) -> Server {
+pub fn start(settings: &[&str]) -> Server {
     let settings = settings.iter().flat_map(|setting| ["-D", setting]);
     Server::start_with(&ENABLED.into_iter().chain(settings).collect::<Vec<_>>())
 }
@@ -50,19 +50,19 @@ fn with(mut body: Value, pointer: &str, value: Value) -> Value {
     body
 }
 
-fn send(server: &Server, method: &str, target: &str, token: &str, body: &str) -> Response {
+pub fn send(server: &Server, method: &str, target: &str, token: &str, body: &str) -> Response {
     let headers = format!("x-consul-token: {token}\r\n");
     send_with(server, method, target, &headers, body.as_bytes())
 }
 
 #[track_caller]
-fn expect(response: &Response, status: u16, text: &str) {
+pub fn expect(response: &Response, status: u16, text: &str) {
     let actual = (response.status, response.text());
     assert!(actual.0 == status && actual.1.contains(text), "{actual:?}, not {status} {text}");
 }
 
 #[track_caller]
-fn register(server: &Server, body: &Value) {
+pub fn register(server: &Server, body: &Value) {
     expect(&send(server, "PUT", REGISTER, "", &body.to_string()), 200, "");
 }
 
@@ -79,17 +79,17 @@ fn ports(server: &Server, service_and_query: &str) -> Vec<u64> {
     ports
 }
 
-fn state(services: &[&str]) -> String {
+pub fn state(services: &[&str]) -> String {
     let terms: Vec<_> = services.iter().map(|name| format!("ServiceName==%22{name}%22")).collect();
     format!("/v1/health/state/any?filter={}", terms.join("+or+"))
 }
 
-fn index(response: &Response) -> &str {
+pub fn index(response: &Response) -> &str {
     response.header("x-consul-index").unwrap_or_else(|| panic!("no index: {response:?}"))
 }
 
 /// Sends a blocking query for the change after `known`.
-fn watch(server: &Server, target: &str, known: &Response, token: &str) -> RawConnection {
+pub fn watch(server: &Server, target: &str, known: &Response, token: &str) -> RawConnection {
     let mut http = RawConnection::connect(server);
     let headers = format!("x-consul-token: {token}\r\n");
     http.begin("GET", &format!("{target}&index={}", index(known)), &headers, b"");
@@ -103,7 +103,9 @@ fn the_api_is_off_by_default_and_without_the_naming_module() {
     let body = registration("orders", 1, 2).to_string();
     let disabled = shared_server();
     expect(&send(&disabled, "PUT", REGISTER, "", &body), 404, "nacre.consul.enabled");
-    expect(&http::send(&disabled, "GET", "/v1/health/service/orders"), 404, "nacre.consul.enabled");
+    for target in ["/v1/health/service/orders", "/v1/catalog/services", "/v1/status/leader"] {
+        expect(&http::send(&disabled, "GET", target), 404, "nacre.consul.enabled");
+    }
     let server = start(&["nacos.functionMode=config"]);
     expect(&send(&server, "PUT", REGISTER, "", &body), 501, "naming");
     assert!(server.log().contains("nacre.consul.enabled is ignored"), "{}", server.log());
@@ -128,7 +130,8 @@ fn health_follows_the_check_url_and_wakes_blocking_queries() {
     let entry = &send_ok(&server, "GET", "/v1/health/service/orders").json()[0]["Service"];
     let expected = json!({
         "ID": format!("orders-{}", sidecar.port()), "Service": "orders", "Address": "127.0.0.1",
-        "Port": application.number(), "Meta": {"DAPR_PORT": "50002"},
+        "Port": application.number(), "Meta": {"DAPR_PORT": "50002"}, "Tags": [],
+        "Weights": {"Passing": 1, "Warning": 1},
     });
     assert_eq!(entry, &expected);
     let hosts = send_ok(&server, "GET", "/nacos/v1/ns/instance/list?serviceName=orders").json();
@@ -181,7 +184,7 @@ fn instances_of_other_apis_and_hosts_are_left_alone() {
     nacos("POST", "port=2&metadata=DAPR_PORT=50002");
     nacos("POST", "port=3&metadata=DAPR_PORT=50002&enabled=false");
     nacos("POST", "port=4&metadata=DAPR_PORT=50002&weight=0");
-    assert_eq!(ports(&server, "orders"), [2]);
+    assert_eq!(ports(&server, "orders?passing=1"), [2]);
     let taken = registration("orders", 2, 9).to_string();
     expect(&send(&server, "PUT", REGISTER, "", &taken), 409, "another API");
     expect(&deregister(&server, "orders-127.0.0.1-2", ""), 404, "unknown service ID");
@@ -196,7 +199,7 @@ fn instances_of_other_apis_and_hosts_are_left_alone() {
     expect(&deregister(&server, "orders?dc=dev", ""), 404, "unknown service ID");
     expect(&deregister(&server, "orders", ""), 200, "");
     expect(&deregister(&server, "orders", ""), 409, "ambiguous");
-    assert_eq!(ports(&server, "orders"), [2, 12, 13]);
+    assert_eq!(ports(&server, "orders"), [1, 2, 12, 13]);
 
     send_ok(&server, "POST", "/nacos/v1/ns/instance?serviceName=sdk&ip=127.0.0.1&port=1");
     let ephemeral = registration("sdk", 2, 3).to_string();
@@ -245,16 +248,20 @@ fn bad_input_is_rejected_and_stores_nothing() {
     for (method, target, status, error) in [
         ("GET", REGISTER, 405, "PUT"),
         ("PUT", "/v1/agent/self", 405, "GET"),
-        ("GET", "/v1/catalog/services", 404, "unknown path"),
+        ("GET", "/v1/catalog/nodes", 501, "not supported; use /v1/agent/self"),
+        ("GET", "/v1/kv/app", 501, "not supported"),
+        ("GET", "/v1/other/services", 404, "unknown path"),
+        ("GET", "/v1/catalog/services?filter=x", 400, "'filter' is not supported"),
+        ("GET", &format!("/v1/catalog/service/a?{}", "tag=x&".repeat(33)), 400, "32 tags"),
         ("PUT", "/v1/agent/service/deregister/%FF", 400, "path"),
         ("GET", "/v1/health/service/a%20b", 400, "serviceName"),
         ("GET", "/v1/health/service/orders?dc=a.b", 400, "namespaceId"),
         ("GET", "/v1/health/service/orders?dc=%FF", 400, "dc"),
         ("GET", "/v1/health/service/orders?index=-1", 400, "invalid index"),
         ("GET", "/v1/health/service/orders?wait=5", 400, "invalid wait"),
-        ("GET", "/v1/health/service/orders?tag=blue", 400, "'tag' is not supported"),
+        ("GET", "/v1/health/service/orders?ns=blue", 400, "'ns' is not supported"),
         ("GET", "/v1/health/service/orders?filter=x", 400, "'filter' is not supported"),
-        ("GET", "/v1/health/state/any", 400, "expected a filter"),
+        ("GET", "/v1/health/state/any?filter=x", 400, "expected a filter"),
         ("GET", "/v1/health/state/any?filter=ServiceName==%22a%22+or+", 400, "expected a filter"),
     ] {
         expect(&http::send(&server, method, target), status, error);
@@ -278,7 +285,7 @@ fn permissions_ownership_and_audit_apply() {
         expect(&send(server, "GET", &both, token, ""), 403, "");
         expect(&send(server, "PUT", REGISTER, token, &body("orders")), 403, "");
     }
-    expect(&send(server, "GET", "/v1/agent/self", reader, ""), 200, "{}");
+    expect(&send(server, "GET", "/v1/agent/self", reader, ""), 200, "Datacenter");
     expect(&send(server, "PUT", REGISTER, reader, &body("orders")), 403, "");
     expect(&send(server, "PUT", REGISTER, writer, &body("billing")), 403, "");
     expect(&send(server, "PUT", &format!("{REGISTER}?dc=dev"), writer, &body("orders")), 403, "");
@@ -420,6 +427,9 @@ fn every_node_of_a_cluster_serves_the_same_registrations() {
     register(&nodes[0], &passing(1));
     let known = watcher.response().expect("a response");
     assert_eq!(index(&known), index(&send_ok(&nodes[0], "GET", &target)));
+
+    let addresses: Vec<_> = nodes.iter().map(|node| json!(node.address())).collect();
+    until("a leader", || addresses.contains(&http::get_json(&nodes[2], "/v1/status/leader")));
 
     // The first node bootstraps the cluster, so it usually leads.
     nodes[0].kill();

@@ -205,3 +205,17 @@ fn the_log_distinguishes_an_error_response_from_a_timeout() {
         });
     }
 }
+
+#[test]
+fn the_consul_catalog_of_a_denied_namespace_is_an_error() {
+    let port = free_port();
+    let _policy = policy(port);
+    let town = town(port, &["nacre.consul.enabled=true"]);
+    for (user, namespace, status) in
+        [("dev", "shop", 403), ("boss", "shop", 200), ("x", "free", 200)]
+    {
+        let token = town.user(user, "*:*:*", "r");
+        let target = format!("/v1/catalog/services?dc={namespace}&token={token}");
+        assert_eq!(http::send(&town.server, "GET", &target).status, status, "{user}");
+    }
+}

@@ -16,6 +16,7 @@ use crate::config::entry::Entry;
 use crate::config::function_mode::{FunctionMode, Modules};
 use crate::config::names::Names;
 use crate::key::{ConfigKey, ConfigName, SLOTS, slot_of_hash};
+use crate::naming::namespace_revisions::NamespaceRevisions;
 use crate::naming::shared::Shared;
 use crate::naming::switches;
 use arc_swap::{ArcSwap, Guard};
@@ -79,6 +80,7 @@ pub struct Tables {
     identities: auth::Shared,
     switches: switches::Shared,
     services: Shared,
+    namespace_revisions: Arc<NamespaceRevisions>,
     modules: Modules,
 }
 
@@ -104,6 +106,7 @@ impl Tables {
             identities: auth::Shared::default(),
             switches: switches::Shared::default(),
             services: Shared::default(),
+            namespace_revisions: Arc::default(),
             modules: Modules::default(),
         }
     }
@@ -116,6 +119,11 @@ impl Tables {
     /// The function modes of this node and of the other members.
     pub fn modules(&self) -> &Modules {
         &self.modules
+    }
+
+    /// The number of changes of each namespace's services.
+    pub fn namespace_revisions(&self) -> &Arc<NamespaceRevisions> {
+        &self.namespace_revisions
     }
 
     /// The memory budget and the quotas of this node.

@@ -140,6 +140,7 @@ impl OwnerState {
     /// Sets the tables with the replicated state; to be called before the first message.
     pub fn read_from(&mut self, tables: Arc<Tables>) {
         self.ledger = Ledger::new(tables.budget().usage().clone());
+        self.changes.namespaces = Arc::clone(tables.namespace_revisions());
         self.log.tables = tables;
     }
 

@@ -1,9 +1,16 @@
-//! The five calls of Consul's HTTP API that Dapr's `consul` name resolver makes (`dapr.md`).
+//! Consul's HTTP API: a read-only catalog (`consul.md`), and the registrations of Dapr (`dapr.md`).
 //!
 //! The paths are at the root and have Consul's credentials and error format, so they are not in
 //! Nacos' route table. A request is matched here if that table has no route for it.
 
+mod agent;
+mod blocking;
+mod cache;
+mod catalog;
+mod document;
+mod entry;
 mod instance;
+mod pace;
 mod query;
 mod reaper;
 mod registration;
@@ -56,7 +63,7 @@ macro_rules! consul {
 const STARTUP_PATHS: [&str; 2] = ["/v1/agent/self", "/v1/agent/service/register"];
 
 static OPERATIONS: &[Operation] = &[
-    consul!(|_| Ok(reply::json(StatusCode::OK, "{}"))).route(Get, "/v1/agent/self", READ),
+    consul!(|call| agent::describe(call.request)).takes(&["dc"]).route(Get, "/v1/agent/self", READ),
     consul!(|call| store::register(call.request, call.settings, call.body).await.map(done))
         .body_limit(store::BODY_BYTES_MAX)
         .point(Point::NamingInstanceRegister)
@@ -68,12 +75,21 @@ static OPERATIONS: &[Operation] = &[
         .route(Put, "/v1/agent/service/deregister/{id}", WRITE),
     consul!(|call| query::service(call.request, call.parameter).await)
         .point(Point::NamingServiceSubscribe)
-        .takes(&["dc passing:b filter index wait"])
+        .takes(&["dc passing:b cached:b tag filter index wait"])
         .route(Get, "/v1/health/service/{name}", READ),
     consul!(|call| query::state(call.request).await)
         .point(Point::NamingServiceSubscribe)
         .takes(&["dc filter index wait"])
         .route(Get, "/v1/health/state/any", READ),
+    consul!(|call| catalog::services(call.request).await)
+        .point(Point::NamingServiceSubscribe)
+        .takes(&["dc index wait"])
+        .route(Get, "/v1/catalog/services", READ),
+    consul!(|call| query::catalog_service(call.request, call.parameter).await)
+        .point(Point::NamingServiceSubscribe)
+        .takes(&["dc tag index wait"])
+        .route(Get, "/v1/catalog/service/{name}", READ),
+    consul!(|call| Ok(agent::leader(call.request))).route(Get, "/v1/status/leader", READ),
 ];
 
 static ROUTES: LazyLock<Vec<Route>> =
@@ -105,13 +121,14 @@ pub(super) async fn serve(
     number: &mut usize,
 ) -> Reply {
     let path = head.uri.path();
-    let Some((index, parameter)) = find(path).filter(|_| !api.is_console) else {
+    if api.is_console || !agent::is_consul_path(path) {
         return api.nothing_there(&head.method, path);
-    };
+    }
     let Some(settings) = &api.facts.consul else {
         let text = "the Consul API is disabled; set nacre.consul.enabled=true";
         return reply::text(StatusCode::NOT_FOUND, text);
     };
+    let Some((index, parameter)) = find(path) else { return agent::unsupported() };
     *number = super::rows().len() + index;
     let route = &ROUTES[index];
     let methods: &[Method] =

@@ -18,7 +18,23 @@ const OPPORTUNISTIC_PERCENT: u64 = 60;
 static UNSENT: AtomicU64 = AtomicU64::new(0);
 
 /// Counts a response as unsent until it is dropped.
-struct Unsent(u64);
+#[derive(Default)]
+pub(super) struct Unsent(u64);
+
+impl Unsent {
+    /// Counts the response with this size if it is large. Fails if there is no memory to keep it.
+    pub fn resize(&mut self, bytes: usize) -> Result<(), Refused> {
+        if bytes <= heap::UNCHECKED_BYTES {
+            return Ok(());
+        }
+        UNSENT.fetch_sub(std::mem::replace(&mut self.0, bytes as u64), Relaxed);
+        let others = UNSENT.fetch_add(self.0, Relaxed);
+        let share = |percent| heap::limit() / 100 * percent;
+        let has_share = others <= share(GUARANTEED_PERCENT)
+            || heap::allocated() <= share(OPPORTUNISTIC_PERCENT);
+        if heap::counted(has_share) && heap::admit(0) { Ok(()) } else { Err(exhausted()) }
+    }
+}
 
 impl Drop for Unsent {
     fn drop(&mut self) {
@@ -42,13 +58,9 @@ pub(super) fn within_budget(mut reply: Reply, method: &Method, route: &Route) ->
     if !is_large || route.operation.is_essential {
         return reply;
     }
-    let others = UNSENT.fetch_add(bytes as u64, Relaxed);
-    let unsent = Unsent(bytes as u64);
-    let share = |percent| heap::limit() / 100 * percent;
-    let has_share =
-        others <= share(GUARANTEED_PERCENT) || heap::allocated() <= share(OPPORTUNISTIC_PERCENT);
-    if !heap::counted(has_share) || !heap::admit(0) {
-        return response::refused(&exhausted(), route.version());
+    let mut unsent = Unsent::default();
+    if let Err(refused) = unsent.resize(bytes) {
+        return response::refused(&refused, route.version());
     }
     reply.body_mut().keep_until_sent(unsent);
     reply

@@ -346,7 +346,7 @@ fn check_concurrently(
     };
     let mut checks: Vec<_> = logins.iter().map(|login| Box::pin(prove(*login))).collect();
     assert!(checks.iter_mut().all(|check| block_on(poll_once(check)).is_none()));
-    checks.remove(0);
+    drop(checks.remove(0));
     let (mut jobs, throttle) = (0, Arc::new(throttle));
     let finish = |mut check| loop {
         jobs += worker::run_queued(&inbox, &throttle);

@@ -48,6 +48,12 @@ impl View {
         (selected.len(), self.list(&selected[start.min(end)..end], false))
     }
 
+    /// The JSON object of each enabled instance, with its actual health.
+    pub fn enabled_hosts(&self) -> impl Iterator<Item = &[u8]> {
+        let enabled = self.hosts.iter().filter(|span| span.enabled());
+        enabled.map(|span| &self.text[span.start as usize..][..span.bytes as usize])
+    }
+
     /// Whether any instance is in the clusters of the filter.
     pub fn knows_clusters(&self, filter: &Filter) -> bool {
         let mut wanted = filter.selected().into_iter().flatten().peekable();

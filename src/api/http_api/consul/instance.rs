@@ -6,6 +6,7 @@ use nacre_shards::key::{DEFAULT_GROUP, SLOTS, ServiceKey};
 use nacre_shards::message::call::{Address, Call, Name};
 use nacre_shards::naming::host::Host;
 use nacre_shards::naming::replicated::Entry;
+use nacre_shards::validate::call::key_of;
 use sha2::{Digest, Sha256};
 use std::sync::Arc;
 
@@ -14,6 +15,8 @@ pub const RESERVED_PREFIX: &str = "consul.";
 
 /// Metadata: the Consul service ID.
 pub const ID_KEY: &str = "consul.id";
+/// Metadata: the tags of the registration, as a JSON array; absent if it has none.
+pub const TAGS_KEY: &str = "consul.tags";
 /// Metadata: the [`owner`] of the registration.
 pub const OWNER_KEY: &str = "consul.owner";
 /// Metadata: the time of the registration, Unix ms. It gives a repeated registration a new
@@ -25,7 +28,11 @@ const SLOTS_PER_STEP: u32 = 64;
 
 /// A 48-bit hash that is the same on every node and in every release.
 pub fn digest(bytes: &[u8]) -> u64 {
-    Sha256::digest(bytes)[..6].iter().fold(0, |sum, byte| sum << 8 | u64::from(*byte))
+    truncate_digest(&Sha256::digest(bytes))
+}
+
+pub fn truncate_digest(sha256: &[u8]) -> u64 {
+    sha256[..6].iter().fold(0, |sum, byte| sum << 8 | u64::from(*byte))
 }
 
 /// Identifies a user in metadata, which every reader of the service sees.
@@ -64,6 +71,16 @@ pub async fn services(api: &Api) -> Vec<Arc<Entry>> {
 pub fn name(key: &ServiceKey) -> Name {
     let (namespace, group) = (key.namespace().into(), key.group().into());
     Name { namespace, group, service: key.service().into() }
+}
+
+/// Consul has no groups, so a service outside the default group is `GROUP@@NAME`.
+pub fn consul_name(key: &ServiceKey) -> &str {
+    if key.group() == DEFAULT_GROUP { key.service() } else { key.grouped() }
+}
+
+/// Whether a service's name is valid in a query. With the parameter check off, others may exist.
+pub fn can_be_queried(key: &ServiceKey) -> bool {
+    key_of(&name(key), true).is_ok_and(|valid| valid == *key)
 }
 
 pub fn deregistration(service: &ServiceKey, host: &Host) -> Call {

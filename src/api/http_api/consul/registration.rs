@@ -48,6 +48,7 @@ struct Body {
     address: String,
     port: i64,
     meta: Option<BTreeMap<String, String>>,
+    tags: Option<Vec<String>>,
     check: Option<Check>,
     checks: Option<Vec<Check>>,
 }
@@ -73,6 +74,7 @@ pub struct Registration {
     pub service: String,
     pub address: SocketAddr,
     pub meta: BTreeMap<String, String>,
+    pub tags: Vec<String>,
     /// The health check, as a cluster stores it. It probes `check_port` at the instance's address.
     pub checker: String,
     pub check_port: u16,
@@ -82,7 +84,8 @@ pub struct Registration {
 
 impl Registration {
     pub fn parse(body: &[u8], probes: &Policy) -> Result<Self, RegistrationError> {
-        let Body { id, name, address, port, meta, check, checks } = serde_json::from_slice(body)?;
+        let Body { id, name, address, port, meta, tags, check, checks } =
+            serde_json::from_slice(body)?;
         if name.trim().is_empty() {
             return Err(RegistrationError::Name);
         }
@@ -105,7 +108,8 @@ impl Registration {
         let [check] = &checks[..] else { return Err(RegistrationError::CheckCount(checks.len())) };
         let (checker, check_port) = check.checker(ip)?;
         let (checker, is_passing) = (checker.json(), check.status == "passing");
-        Ok(Self { id, service: name, address, meta, checker, check_port, is_passing })
+        let tags = tags.unwrap_or_default();
+        Ok(Self { id, service: name, address, meta, tags, checker, check_port, is_passing })
     }
 }
 

@@ -27,7 +27,7 @@ use std::time::Duration;
 const X_CONSUL_TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
 
 /// Parameters that would change a result in Consul, and so must not be ignored.
-const UNSUPPORTED: [&str; 5] = ["ns", "partition", "peer", "tag", "node-meta"];
+const UNSUPPORTED: [&str; 5] = ["ns", "partition", "peer", "sameness-group", "node-meta"];
 
 /// How long a sidecar's first call waits for the node to start or for a leader. Dapr never repeats
 /// that call.
@@ -70,7 +70,12 @@ impl<'a> Request<'a> {
     pub fn parse_query(&mut self) -> Result<(), Refused> {
         let query = self.head.uri.query().unwrap_or_default().as_bytes();
         self.query.add(query).map_err(|error| Refused::invalid(error.to_string()))?;
-        match UNSUPPORTED.iter().find(|name| self.get(name).is_some()) {
+        self.reject_parameters(&UNSUPPORTED)
+    }
+
+    /// Fails if the query has one of these parameters.
+    pub fn reject_parameters(&self, unsupported: &[&str]) -> Result<(), Refused> {
+        match unsupported.iter().find(|name| self.get(name).is_some()) {
             Some(name) => Err(Refused::invalid(format!("the parameter '{name}' is not supported"))),
             None => Ok(()),
         }
@@ -81,15 +86,37 @@ impl<'a> Request<'a> {
         self.query.get(name).filter(|value| !value.is_empty())
     }
 
+    /// The values of a repeated query parameter that are not empty.
+    pub fn get_all(&self, name: &'static str) -> impl Iterator<Item = &str> {
+        let is_meant = move |(key, value): &(&str, &str)| *key == name && !value.is_empty();
+        self.query.iter().filter(is_meant).map(|(_, value)| value)
+    }
+
+    /// False if the client identifies itself as another program. Dapr has Go's default user agent.
+    pub fn may_be_dapr(&self) -> bool {
+        text_of(self.head, header::USER_AGENT).is_none_or(|it| it.starts_with("Go-http-client/"))
+    }
+
     /// Whether a query parameter is present, and not `false` or `0`.
     pub fn flag(&self, name: &str) -> bool {
         self.query.get(name).is_some_and(|value| !matches!(value, "false" | "0"))
     }
 
-    /// The key of a service. Consul's datacenter is the namespace.
+    /// The key of a service in the default group.
     pub fn service_key(&self, service: &str) -> Result<ServiceKey, Refused> {
+        self.key_in(DEFAULT_GROUP, service)
+    }
+
+    /// The key for `NAME` or `GROUP@@NAME`.
+    pub fn queried_service(&self, name: &str) -> Result<ServiceKey, Refused> {
+        let (group, service) = name.split_once("@@").unwrap_or((DEFAULT_GROUP, name));
+        self.key_in(group, service)
+    }
+
+    /// Consul's datacenter is the namespace.
+    fn key_in(&self, group: &str, service: &str) -> Result<ServiceKey, Refused> {
         let namespace = self.get("dc").unwrap_or_default().to_owned();
-        key_of(&Name { namespace, group: DEFAULT_GROUP.into(), service: service.into() }, true)
+        key_of(&Name { namespace, group: group.into(), service: service.into() }, true)
     }
 
     /// Waits before another attempt. Returns false if the retry window has ended.
@@ -110,7 +137,7 @@ impl<'a> Request<'a> {
             }
         }
         if self.api.authenticator.guards(Scope::Clients) {
-            let credentials = credentials(self.head);
+            let credentials = credentials(self.head, self.get("token"));
             let claims = self.api.authenticator.prove(&credentials, self.source).await;
             self.claims = claims.as_ref().ok().cloned();
             self.record_authorization(&Resource::Named("consul"), claims.map(drop))?;
@@ -168,19 +195,20 @@ impl<'a> Request<'a> {
 
 /// A Consul token is `user:password`, which does not expire, or an access token, which has no
 /// colon.
-fn credentials(head: &Parts) -> Credentials<'_> {
+fn credentials<'a>(head: &'a Parts, parameter: Option<&'a str>) -> Credentials<'a> {
+    let text = |name| str::from_utf8(head.headers.get(name)?.as_bytes()).ok();
+    let bearer = || {
+        let (scheme, token) = text(header::AUTHORIZATION)?.split_once(' ')?;
+        scheme.eq_ignore_ascii_case("bearer").then_some(token.trim())
+    };
+    let token = parameter.or_else(|| text(X_CONSUL_TOKEN)).or_else(bearer).unwrap_or_default();
     let mut credentials = Credentials::default();
-    let token = head.headers.get(X_CONSUL_TOKEN).map(|value| str::from_utf8(value.as_bytes()));
-    match token.and_then(Result::ok).map(|token| (token, token.split_once(':'))) {
-        Some((_, Some((user, password)))) => {
+    match token.split_once(':') {
+        Some((user, password)) => {
             credentials.add("username", user);
             credentials.add("password", password);
         }
-        Some((token, None)) => credentials.add("accessToken", token),
-        None => {
-            let bearer = text_of(head, header::AUTHORIZATION).unwrap_or_default();
-            credentials.add("authorization", bearer);
-        }
+        None => credentials.add("accessToken", token),
     }
     credentials
 }

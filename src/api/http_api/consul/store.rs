@@ -1,7 +1,7 @@
 //! Registers and deregisters instances.
 
 use super::Settings;
-use super::instance::{self, CLUSTER_PREFIX, ID_KEY, OWNER_KEY, REGISTERED_KEY};
+use super::instance::{self, CLUSTER_PREFIX, ID_KEY, OWNER_KEY, REGISTERED_KEY, TAGS_KEY};
 use super::registration::Registration;
 use super::request::Request;
 use crate::http_api::{Api, of_body};
@@ -124,7 +124,9 @@ fn metadata(request: &Request<'_>, registration: &Registration) -> Pairs<'static
         (OWNER_KEY, instance::owner(request.user())),
         (REGISTERED_KEY, request.api.counted.1.unix_ms().to_string()),
     ];
-    let reserved = reserved.map(|(key, value)| (key.to_owned(), value));
+    let tags = Some(&registration.tags).filter(|tags| !tags.is_empty());
+    let tags = tags.map(|tags| (TAGS_KEY, serde_json::json!(tags).to_string()));
+    let reserved = reserved.into_iter().chain(tags).map(|(key, value)| (key.to_owned(), value));
     let pairs = registration.meta.clone().into_iter().chain(reserved);
     Pairs(pairs.map(|(key, value)| (key.into(), value.into())).collect())
 }

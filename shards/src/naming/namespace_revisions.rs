@@ -1,0 +1,32 @@
+//! Counts the changes of services by namespace, so that any core can validate a cached list of a
+//! whole namespace without a query.
+
+use crate::key::slot_of;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// Namespaces with the same hash share a counter, which only causes needless rebuilds.
+const COUNTERS: usize = 256;
+
+#[derive(Debug)]
+pub struct NamespaceRevisions([AtomicU64; COUNTERS]);
+
+impl Default for NamespaceRevisions {
+    fn default() -> Self {
+        Self([const { AtomicU64::new(0) }; COUNTERS])
+    }
+}
+
+impl NamespaceRevisions {
+    fn counter(&self, namespace: &str) -> &AtomicU64 {
+        &self.0[slot_of(namespace) as usize % COUNTERS]
+    }
+
+    /// A query that is sent to the owner cores after this call sees every change that it counts.
+    pub fn get(&self, namespace: &str) -> u64 {
+        self.counter(namespace).load(Ordering::Acquire)
+    }
+
+    pub(crate) fn advance(&self, namespace: &str) {
+        self.counter(namespace).fetch_add(1, Ordering::Release);
+    }
+}

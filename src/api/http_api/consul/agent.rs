@@ -1,0 +1,52 @@
+//! The calls that describe the server, and the response to those that are not supported.
+
+use super::request::Request;
+use crate::http_api::Outcome;
+use nacre_node::telemetry::members::Standing;
+use nacre_transport::http1::StatusCode;
+use nacre_transport::http1::reply::{self, Reply};
+use serde_json::json;
+
+/// The first segments of Consul's paths below `/v1/`.
+const SECTIONS: &str = "acl agent catalog config connect coordinate discovery-chain event \
+                        exported-services health internal kv namespace namespaces operator \
+                        partition partitions peering peerings query session snapshot status txn";
+
+/// `GET /v1/agent/self`. Consul's client expects an object of objects, and Prometheus the
+/// datacenter.
+pub fn describe(request: &Request<'_>) -> Outcome {
+    let (any_service, local) = (request.service_key("any")?, request.ends.local);
+    let (datacenter, ip) = (any_service.namespace(), local.ip().to_canonical().to_string());
+    let body = json!({
+        "Config": {"Datacenter": datacenter, "NodeName": ip, "Server": true},
+        "Member": {"Name": ip, "Addr": ip, "Port": local.port()},
+        "Meta": {},
+    });
+    Ok(reply::json(StatusCode::OK, body.to_string()))
+}
+
+/// `GET /v1/status/leader`: the leader's HTTP address. As in Consul, it is empty if there is none.
+pub fn leader(request: &Request<'_>) -> Reply {
+    let facts = &request.api.facts;
+    let (members, health) = (facts.members.now(), facts.members.health());
+    let leader = members.iter().find(|member| member.leads && member.standing != Standing::Down);
+    let address = match health {
+        None if members.is_empty() => request.ends.local.to_string(),
+        Some(health) if !health.has_quorum => String::new(),
+        _ => leader.map(|member| member.address.clone()).unwrap_or_default(),
+    };
+    reply::json(StatusCode::OK, json!(address).to_string())
+}
+
+/// Whether a path belongs to Consul's API, supported or not.
+pub fn is_consul_path(path: &str) -> bool {
+    let section = path.strip_prefix("/v1/").and_then(|rest| rest.split('/').next());
+    SECTIONS.split(' ').any(|known| Some(known) == section)
+}
+
+/// Not 404, which Consul's clients take for a missing key or service.
+pub fn unsupported() -> Reply {
+    let paths: Vec<&str> = super::routes().map(|route| route.path).collect();
+    let text = format!("this call of the Consul API is not supported; use {}", paths.join(", "));
+    reply::text(StatusCode::NOT_IMPLEMENTED, text)
+}

@@ -1,0 +1,218 @@
+//! What all queries share: `index` and `wait`, the limits of a blocked query, and the response.
+//!
+//! `X-Consul-Index` is a digest of the response, not a counter. So it means the same on every node
+//! and after a restart, and a query blocks exactly while its response would be unchanged.
+
+use super::document::{Document, PIECE_BYTES};
+use super::instance;
+use super::pace::{TURN, pace};
+use super::request::Request;
+use crate::http_api::identity::of_denial;
+use bytes::Bytes;
+use futures_lite::stream;
+use nacre_node::telemetry::health::State;
+use nacre_runtime::heap;
+use nacre_shards::auth::Action;
+use nacre_shards::key::ServiceKey;
+use nacre_shards::message::answer::Refused;
+use nacre_transport::http1::header::{self, HeaderName};
+use nacre_transport::http1::limits::GZIP_BYTES_MIN;
+use nacre_transport::http1::reply::{self, Reply};
+use nacre_transport::http1::{StatusCode, pause};
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// Services that the blocking queries of one core wait for. Each takes one of the core's shard
+/// calls, of which at least half remain for other requests.
+const WATCHES_MAX: usize = 8_192;
+
+/// Consul's default and maximum of `wait`.
+const WAIT_DEFAULT_MS: u64 = 300_000;
+const WAIT_MAX_MS: u64 = 600_000;
+
+/// Time for the response after the wait.
+const RESPONSE_SECONDS: u16 = 30;
+
+/// The work of a response besides its bytes; see [`TURN`].
+const RESPONSE_WORK: usize = TURN / 32;
+
+thread_local! {
+    static WATCHES: Cell<usize> = const { Cell::new(0) };
+}
+
+/// The parameters of a blocking query.
+pub struct Wait {
+    /// That of the response which the client has; 0 if none.
+    pub index: u64,
+    duration_ms: u64,
+}
+
+impl Wait {
+    /// Also fails if this node's instance lists are incomplete.
+    pub fn from_request(request: &Request<'_>) -> Result<Self, Refused> {
+        let index = request.get("index").map_or(Ok(0), str::parse::<u64>);
+        let index =
+            index.map_err(|_| Refused::invalid("invalid index: expected a whole number"))?;
+        let duration_ms = match request.get("wait").map_or(Some(0), parse_duration) {
+            None => return Err(Refused::invalid("invalid wait: expected a duration such as 30s")),
+            Some(0) => WAIT_DEFAULT_MS,
+            Some(duration_ms) => duration_ms.min(WAIT_MAX_MS),
+        };
+        request.api.facts.readiness.check_lists()?;
+        Ok(Self { index, duration_ms })
+    }
+
+    /// `services`: those that the user must stay allowed to read.
+    pub fn begin<'a>(
+        &self,
+        request: &'a Request<'a>,
+        services: &'a [ServiceKey],
+    ) -> Result<Blocked<'a>, Refused> {
+        let watches = services.len().max(1);
+        if WATCHES.get() + watches > WATCHES_MAX {
+            request.api.note_limit();
+            return Err(Refused::busy("too many services are watched by blocking queries"));
+        }
+        // A blocked query keeps its documents.
+        if !heap::admit(0) {
+            return Err(Refused::busy(heap::RESPONSE_REJECTED));
+        }
+        WATCHES.set(WATCHES.get() + watches);
+        request.ends.patience.lasts(self.duration_ms.div_ceil(1_000) as u16 + RESPONSE_SECONDS);
+        let deadline_ms = request.api.counted.1.elapsed_ms() + self.duration_ms;
+        Ok(Blocked { request, services, deadline_ms, epoch: None })
+    }
+}
+
+/// Milliseconds of a duration in Go's notation, such as `120000ms` or `1m30s`.
+fn parse_duration(mut text: &str) -> Option<u64> {
+    let mut total_ms = 0.0;
+    while !text.is_empty() {
+        let (number, rest) =
+            text.split_at(text.find(|it: char| !it.is_ascii_digit() && it != '.')?);
+        let units = [("ms", 1.0), ("s", 1e3), ("m", 60e3), ("h", 3_600e3)];
+        let (unit, unit_ms) = units.into_iter().find(|(unit, _)| rest.starts_with(unit))?;
+        total_ms += number.parse::<f64>().ok()? * unit_ms;
+        text = &rest[unit.len()..];
+    }
+    Some(total_ms.ceil() as u64)
+}
+
+/// A query that waits for a change. Holds its share of [`WATCHES_MAX`].
+pub struct Blocked<'a> {
+    request: &'a Request<'a>,
+    services: &'a [ServiceKey],
+    deadline_ms: u64,
+    /// That of the identity table at the last check.
+    epoch: Option<u64>,
+}
+
+impl Blocked<'_> {
+    fn left_ms(&self) -> u64 {
+        self.deadline_ms.saturating_sub(self.request.api.counted.1.elapsed_ms())
+    }
+
+    /// Sleeps this long, but not beyond the end of the wait.
+    pub async fn sleep(&self, duration_ms: u64) {
+        pause(Duration::from_millis(self.left_ms().min(duration_ms))).await;
+    }
+
+    /// Whether the time is over or the node stops. Fails if the node's lists have become
+    /// incomplete, or if the user was revoked or has lost a permission.
+    pub fn is_over(&mut self) -> Result<bool, Refused> {
+        let (request, api) = (self.request, self.request.api);
+        api.facts.readiness.check_lists()?;
+        let epoch = Some(api.authenticator.identities().now().epoch());
+        if let Some(claims) = &request.claims
+            && std::mem::replace(&mut self.epoch, epoch) != epoch
+        {
+            api.authenticator.check_current(&claims.user).map_err(of_denial)?;
+            let may_read = |key| request.check_permission(Action::Read, key);
+            self.services.iter().try_for_each(may_read).map_err(of_denial)?;
+        }
+        Ok(api.facts.readiness.get() == State::Stopping || self.left_ms() == 0)
+    }
+}
+
+impl Drop for Blocked<'_> {
+    fn drop(&mut self) {
+        WATCHES.set(WATCHES.get() - self.services.len().max(1));
+    }
+}
+
+/// The index of a response. Never 0, which means "do not block".
+pub fn index_of<'a>(documents: impl IntoIterator<Item = &'a Rc<Document>>) -> u64 {
+    let digests = documents.into_iter().map(|it| it.digest).filter(|digest| *digest != 0);
+    instance::digest(&Vec::from_iter(digests.flat_map(u64::to_le_bytes))) + 1
+}
+
+/// Joins documents between two `brackets`. A large response is streamed from the shared pieces, so
+/// it is neither copied nor compressed for each client.
+pub async fn respond(
+    request: &Request<'_>,
+    documents: Vec<Rc<Document>>,
+    brackets: &'static str,
+) -> Result<Reply, Refused> {
+    let (open, close) = brackets.split_at(1);
+    let mut pieces = vec![Bytes::from(open)];
+    for document in documents.iter().filter(|document| document.bytes > 0) {
+        pieces.extend((pieces.len() > 1).then_some(Bytes::from_static(b",")));
+        pieces.extend(document.pieces.iter().cloned());
+    }
+    pieces.push(close.into());
+    let bytes: usize = pieces.iter().map(Bytes::len).sum();
+    pace(RESPONSE_WORK + bytes.min(2 * PIECE_BYTES)).await;
+    // The node may have lost its peers while the documents were built.
+    request.api.facts.readiness.check_lists()?;
+    let index = index_of(&documents);
+    let mut reply = match bytes < GZIP_BYTES_MIN {
+        true => reply::json(StatusCode::OK, pieces.concat()),
+        false => streamed(pieces, documents),
+    };
+    let headers = reply.headers_mut();
+    headers.insert(header::CONTENT_LENGTH, bytes.into());
+    headers.insert(HeaderName::from_static("x-consul-index"), index.into());
+    // Consul's client fails without it.
+    let reply = reply::and(reply, HeaderName::from_static("x-consul-lastcontact"), "0");
+    let has_leader = request.api.facts.members.health().is_none_or(|health| health.has_quorum);
+    let has_leader = if has_leader { "true" } else { "false" };
+    let reply = reply::and(reply, HeaderName::from_static("x-consul-knownleader"), has_leader);
+    Ok(match request.api.facts.readiness.get() {
+        State::Stopping => reply::and(reply, header::CONNECTION, "close"),
+        _ => reply,
+    })
+}
+
+/// Keeps `documents` until they are sent, because they account for the memory of the pieces.
+fn streamed(pieces: Vec<Bytes>, documents: Vec<Rc<Document>>) -> Reply {
+    let state = (pieces.into_iter(), 0, documents);
+    let pieces = stream::unfold(state, |(mut pieces, mut unpaced, documents)| async move {
+        let piece = pieces.next()?;
+        if unpaced >= 2 * PIECE_BYTES {
+            pace(std::mem::take(&mut unpaced)).await;
+        }
+        unpaced += piece.len();
+        Some((Ok(piece), (pieces, unpaced, documents)))
+    });
+    reply::in_pieces(StatusCode::OK, "application/json", pieces)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn durations() {
+        for (text, expected) in [
+            ("120000ms", Some(120_000)),
+            ("1m30s", Some(90_000)),
+            ("0.5s", Some(500)),
+            ("99999999999999999999h", Some(u64::MAX)),
+            ("5", None),
+            ("s", None),
+            ("-1s", None),
+            ("1d", None),
+        ] {
+            assert_eq!(super::parse_duration(text), expected, "{text}");
+        }
+    }
+}

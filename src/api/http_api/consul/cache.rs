@@ -1,0 +1,231 @@
+//! The documents of one core, by query and revision. Concurrent requests share one build.
+
+use super::document::Document;
+use super::entry::Selection;
+use nacre_runtime::executor::{now, sleep, spawn};
+use nacre_runtime::heap;
+use nacre_shards::auth::Subject;
+use nacre_shards::key::ServiceKey;
+use nacre_shards::message::answer::Refused;
+use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::task::{Poll, Waker};
+use std::time::{Duration, Instant};
+
+/// The cache is emptied when it has grown by this much, or by [`HEAP_SHARE`] if that is less.
+const GROWTH_BYTES_MAX: u64 = 4 << 20;
+const HEAP_SHARE: u64 = 256;
+
+/// Memory of an entry, besides its document and its tags.
+const ENTRY_BYTES: usize = 2 << 10;
+
+/// Interval at which the cache is emptied.
+const LIFETIME: Duration = Duration::from_secs(60);
+
+/// See [`Freshness::Eventual`].
+const REST_FACTOR: u32 = 4;
+const REST_MAX: Duration = Duration::from_secs(5);
+
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub enum Key {
+    Service(ServiceKey, Rc<Selection>),
+    /// `reader`: the user and the epoch of its permissions; `None` if it may read everything.
+    Namespace {
+        namespace: Box<str>,
+        lists_checks: bool,
+        reader: Option<(Subject, u64)>,
+    },
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Freshness {
+    Current,
+    /// An outdated document will do for [`REST_FACTOR`] times as long as its build took, so that
+    /// the watchers of a changing namespace do not keep a core busy.
+    Eventual,
+}
+
+#[derive(Clone)]
+pub struct Cached {
+    pub document: Rc<Document>,
+    /// It includes all changes up to this one.
+    pub revision: u64,
+    rests_until: Instant,
+}
+
+#[derive(Default)]
+struct Entry {
+    latest: RefCell<Option<Result<Cached, Refused>>>,
+    /// The highest revision that a request has seen.
+    wanted: Cell<u64>,
+    /// `Some` during a build: the requests that wait for it.
+    waiters: RefCell<Option<Vec<Waker>>>,
+    /// The largest size that it was counted with.
+    bytes: Cell<usize>,
+}
+
+#[derive(Default)]
+struct Cache {
+    entries: HashMap<Key, Rc<Entry>, ahash::RandomState>,
+    growth_bytes: u64,
+    has_timer: bool,
+}
+
+thread_local! {
+    static CACHE: RefCell<Cache> = RefCell::default();
+}
+
+impl Cache {
+    fn entry(&mut self, key: &Key) -> Rc<Entry> {
+        if let Some(entry) = self.entries.get(key) {
+            return entry.clone();
+        }
+        if !std::mem::replace(&mut self.has_timer, true) {
+            spawn(expire()).detach();
+        }
+        let tag_bytes = match key {
+            Key::Service(_, selection) => selection.tags.iter().map(String::len).sum(),
+            Key::Namespace { .. } => 0,
+        };
+        self.grow(ENTRY_BYTES + tag_bytes);
+        self.entries.entry(key.clone()).or_default().clone()
+    }
+
+    fn grow(&mut self, bytes: usize) {
+        if self.growth_bytes > GROWTH_BYTES_MAX.min(heap::limit() / HEAP_SHARE) {
+            self.evict();
+        }
+        self.growth_bytes += bytes as u64;
+    }
+
+    /// Keeps only the entries that requests are waiting for.
+    fn evict(&mut self) {
+        self.entries.retain(|_, entry| Rc::strong_count(entry) > 1);
+        self.growth_bytes = 0;
+    }
+}
+
+async fn expire() {
+    loop {
+        sleep(LIFETIME).await;
+        CACHE.with_borrow_mut(Cache::evict);
+    }
+}
+
+/// Ends a build, also if its client has disconnected. A waiting request then takes over.
+struct Building<'a>(&'a Entry);
+
+impl Drop for Building<'_> {
+    fn drop(&mut self) {
+        self.0.waiters.take().into_iter().flatten().for_each(Waker::wake);
+    }
+}
+
+/// The document of `revision` or a later one. `build` must read the state when it is called.
+pub async fn get(
+    key: &Key,
+    revision: u64,
+    freshness: Freshness,
+    build: impl AsyncFnOnce() -> Result<Document, Refused>,
+) -> Result<Cached, Refused> {
+    let entry = CACHE.with_borrow_mut(|cache| cache.entry(key));
+    entry.wanted.set(entry.wanted.get().max(revision));
+    let mut has_waited = false;
+    let is_usable = |cached: &Cached| {
+        cached.revision >= revision
+            || freshness == Freshness::Eventual && now() < cached.rests_until
+    };
+    let found =
+        poll_fn(|context| match (&*entry.latest.borrow(), &mut *entry.waiters.borrow_mut()) {
+            (Some(Ok(cached)), _) if is_usable(cached) => Poll::Ready(Some(Ok(cached.clone()))),
+            (Some(Err(error)), _) if has_waited => Poll::Ready(Some(Err(error.clone()))),
+            (_, Some(waiters)) => {
+                has_waited = true;
+                waiters.push(context.waker().clone());
+                Poll::Pending
+            }
+            (_, None) => Poll::Ready(None),
+        });
+    if let Some(result) = found.await {
+        return result;
+    }
+    entry.latest.take();
+    entry.waiters.replace(Some(Vec::new()));
+    let (_building, revision, began) = (Building(&entry), entry.wanted.get(), now());
+    let result = build().await.map(|document| {
+        let counted = entry.bytes.replace(entry.bytes.get().max(document.bytes));
+        CACHE.with_borrow_mut(|cache| cache.grow(entry.bytes.get() - counted));
+        let rests_until = now() + ((now() - began) * REST_FACTOR).min(REST_MAX);
+        Cached { document: Rc::new(document), revision, rests_until }
+    });
+    entry.latest.replace(Some(result.clone()));
+    result
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_lite::future::{pending, poll_once};
+    use futures_util::future::join_all;
+    use nacre_runtime::executor::{run, yield_now};
+
+    fn key(namespace: &str) -> Key {
+        Key::Namespace { namespace: namespace.into(), lists_checks: false, reader: None }
+    }
+
+    /// Requests these revisions concurrently. Returns the builds and the failed requests.
+    async fn burst(revisions: impl Iterator<Item = u64>, fails: bool) -> (usize, usize) {
+        let (builds, key) = (Cell::new(0), key("n"));
+        let build = async || {
+            builds.set(builds.get() + 1);
+            // Longer than it takes to start all requests.
+            for _ in 0..10 {
+                yield_now().await;
+            }
+            if fails { Err(Refused::busy("no memory")) } else { Ok(Document::default()) }
+        };
+        let results = join_all(revisions.map(|it| get(&key, it, Freshness::Current, build))).await;
+        (builds.get(), results.iter().filter(|result| result.is_err()).count())
+    }
+
+    #[test]
+    fn requests_share_builds_and_their_failures() {
+        run(async {
+            assert_eq!(burst([1; 20].into_iter(), true).await, (1, 20));
+            assert_eq!(burst([1; 20].into_iter(), false).await, (1, 0));
+            assert_eq!(burst([1; 20].into_iter(), false).await, (0, 0));
+            assert_eq!(burst(2..22, false).await, (2, 0), "changes during a build need one more");
+        })
+        .unwrap();
+    }
+
+    #[test]
+    fn a_waiting_request_takes_over_an_abandoned_build() {
+        run(async {
+            let key = key("n");
+            let mut first = Box::pin(get(&key, 1, Freshness::Current, async || pending().await));
+            let build = async || Ok(Document::default());
+            let mut second = Box::pin(get(&key, 1, Freshness::Current, build));
+            assert!(poll_once(&mut first).await.is_none());
+            assert!(poll_once(&mut second).await.is_none());
+            drop(first);
+            assert!(second.await.is_ok());
+        })
+        .unwrap();
+    }
+
+    #[test]
+    fn the_cache_is_bounded() {
+        let entries_max = GROWTH_BYTES_MAX as usize / ENTRY_BYTES + 2;
+        run(async {
+            for number in 0..3 * entries_max {
+                let (key, build) = (key(&number.to_string()), async || Ok(Document::default()));
+                assert!(get(&key, 1, Freshness::Current, build).await.is_ok());
+                assert!(CACHE.with_borrow(|cache| cache.entries.len()) <= entries_max);
+            }
+        })
+        .unwrap();
+    }
+}

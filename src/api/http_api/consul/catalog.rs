@@ -1,0 +1,178 @@
+//! The queries for a whole namespace. They read its instances from the owner cores in pages.
+
+use super::blocking::{self, Wait};
+use super::cache::{self, Cached, Freshness, Key};
+use super::document::{Document, Rows};
+use super::entry::{self, Format, Instance};
+use super::instance;
+use super::pace::{TURN, pace};
+use super::request::Request;
+use crate::http_api::identity::of_denial;
+use crate::http_api::{Api, Outcome, strange};
+use nacre_auth::ext_authz::Via;
+use nacre_shards::auth::identities::Granted;
+use nacre_shards::auth::resource::of_service;
+use nacre_shards::auth::{Action, Denial};
+use nacre_shards::key::ServiceKey;
+use nacre_shards::message::answer::Refused;
+use nacre_shards::message::inspection::{Inspection, InspectionReply, TargetsOf};
+use nacre_shards::naming::host::Host;
+use std::collections::BTreeSet;
+
+/// Interval at which a blocking query compares the revision of its namespace.
+const POLL_INTERVAL_MS: u64 = 250;
+
+/// The work for an instance, and for each byte of its metadata; see [`pace`].
+const INSTANCE_WORK: usize = 4 << 10;
+const METADATA_WORK: usize = 32;
+
+/// `GET /v1/catalog/services`: the tags of each service that has a listed instance.
+pub async fn services(request: &Request<'_>) -> Outcome {
+    request.reject_parameters(&["filter"])?;
+    respond(request, false).await
+}
+
+/// `GET /v1/health/state/any` without a filter, which Traefik watches.
+pub async fn checks(request: &Request<'_>) -> Outcome {
+    respond(request, true).await
+}
+
+async fn respond(request: &Request<'_>, lists_checks: bool) -> Outcome {
+    let any_service = request.service_key("any")?;
+    let query = Query { request, namespace: any_service.namespace(), lists_checks };
+    query.check_policy().await?;
+    let wait = Wait::from_request(request)?;
+    let (mut state, mut cached) = query.read(Freshness::Current).await?;
+    if blocking::index_of([&cached.document]) == wait.index {
+        let (mut blocked, digest) = (wait.begin(request, &[])?, cached.document.digest);
+        while !blocked.is_over()? && cached.document.digest == digest {
+            blocked.sleep(POLL_INTERVAL_MS).await;
+            if query.state() != state {
+                (state, cached) = query.read(Freshness::Eventual).await?;
+            }
+        }
+    }
+    blocking::respond(request, vec![cached.document], if lists_checks { "[]" } else { "{}" }).await
+}
+
+struct Query<'a> {
+    request: &'a Request<'a>,
+    namespace: &'a str,
+    lists_checks: bool,
+}
+
+/// What a response depends on: the revision of the namespace and the epoch of the permissions.
+type State = (u64, u64);
+
+impl Query<'_> {
+    /// The policy service decides on the whole namespace. If it denies or is down, an empty list
+    /// would make clients drop their routes and targets.
+    async fn check_policy(&self) -> Result<(), Refused> {
+        let Request { api, claims, source, .. } = self.request;
+        let from = (*source, Via::Http);
+        let reach = api.authenticator.reach(claims.as_deref(), from, &[Action::Read]).await;
+        match reach.map_err(of_denial)?.reads_in(self.namespace) {
+            true => Ok(()),
+            false => Err(of_denial(Denial::Policy)),
+        }
+    }
+
+    fn state(&self) -> State {
+        let tables = &self.request.api.tables;
+        (tables.namespace_revisions().get(self.namespace), tables.identities().now().epoch())
+    }
+
+    async fn read(&self, freshness: Freshness) -> Result<(State, Cached), Refused> {
+        let Self { request, namespace, lists_checks } = *self;
+        let identities = request.api.tables.identities().kept();
+        let user = request.claims.as_ref().map(|claims| &claims.user);
+        let user = user.filter(|user| !identities.is_administrator(user));
+        let reader = user.map(|user| (user.clone(), identities.epoch()));
+        let key = Key::Namespace { namespace: namespace.into(), lists_checks, reader };
+        let build = async || {
+            let granted = user.map(|user| identities.granted(user));
+            let listing = Listing { granted, lists_checks, ..Listing::default() };
+            scan(request.api, namespace, listing).await
+        };
+        let cached = cache::get(&key, self.state().0, freshness, build).await?;
+        Ok(((cached.revision, identities.epoch()), cached))
+    }
+}
+
+async fn scan(api: &Api, namespace: &str, mut listing: Listing) -> Result<Document, Refused> {
+    if listing.granted.as_ref().is_some_and(|granted| !granted.reads_in(namespace)) {
+        return Ok(Document::default());
+    }
+    let of = TargetsOf { namespace: Some(namespace.to_owned()), service: None };
+    for core in api.core_query.cores() {
+        let mut next = Some((0, 0));
+        while let Some(from) = next {
+            pace(TURN / 2).await;
+            let page = api.look(core, Inspection::Targets { from, of: of.clone() }).await?;
+            let InspectionReply::Targets { rows, next: after } = page else {
+                return Err(strange());
+            };
+            for (service, hosts) in rows {
+                listing.add(service, &hosts).await?;
+            }
+            listing.rows.check_size()?;
+            next = after;
+        }
+    }
+    listing.end_service();
+    listing.rows.finish().await
+}
+
+/// The rows of a namespace, while it is read.
+#[derive(Default)]
+struct Listing {
+    /// `None` if the user may read everything.
+    granted: Option<Granted>,
+    lists_checks: bool,
+    rows: Rows,
+    /// The last service with its tags; the next page may have more of its instances.
+    service: Option<(ServiceKey, BTreeSet<String>)>,
+    buffer: Vec<u8>,
+    /// Work since the last call of [`pace`].
+    work: usize,
+}
+
+impl Listing {
+    async fn add(&mut self, service: ServiceKey, hosts: &[Host]) -> Result<(), Refused> {
+        let may_read = |granted: &Granted| granted.decide(Action::Read, &of_service(&service));
+        // Traefik gives up on all services if the query for one of them is rejected.
+        if self.granted.as_ref().is_some_and(|granted| may_read(granted).is_err())
+            || !instance::can_be_queried(&service)
+        {
+            return Ok(());
+        }
+        if self.service.as_ref().is_some_and(|(last, _)| *last != service) {
+            self.end_service();
+        }
+        for host in hosts {
+            self.work += INSTANCE_WORK + METADATA_WORK * host.metadata().len();
+            if self.work >= TURN {
+                pace(std::mem::take(&mut self.work)).await;
+            }
+            let Some(instance) = Instance::from_host(host)? else { continue };
+            if self.lists_checks {
+                instance.encode(&service, Format::Check, &mut self.buffer);
+                self.rows.add(&self.buffer);
+            } else {
+                let (_, tags) =
+                    self.service.get_or_insert_with(|| (service.clone(), BTreeSet::new()));
+                tags.extend(instance.tags());
+            }
+        }
+        Ok(())
+    }
+
+    fn end_service(&mut self) {
+        let Some((service, tags)) = self.service.take() else { return };
+        self.buffer.clear();
+        entry::write(&mut self.buffer, &instance::consul_name(&service));
+        self.buffer.push(b':');
+        entry::write(&mut self.buffer, &tags);
+        self.rows.add(&self.buffer);
+    }
+}

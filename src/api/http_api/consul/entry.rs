@@ -1,0 +1,241 @@
+//! An instance in the formats of Consul's API.
+
+use super::instance::{self, ID_KEY, RESERVED_PREFIX, TAGS_KEY};
+use crate::http_api::strange;
+use nacre_shards::key::ServiceKey;
+use nacre_shards::message::answer::Refused;
+use nacre_shards::naming::host::Host;
+use serde::{Deserialize, Deserializer, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The metadata key with which an instance that was registered through another API opts in to Dapr.
+const DAPR_PORT: &str = "DAPR_PORT";
+
+/// The metadata key for tags that are not of the form `key=value`, separated by commas.
+const PLAIN_TAGS_KEY: &str = "tags";
+
+type Metadata = BTreeMap<String, String>;
+
+/// What a response lists for each instance.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Format {
+    /// Consul's `ServiceEntry`.
+    Health,
+    /// Consul's `CatalogService`.
+    Catalog,
+    /// Consul's `HealthCheck`.
+    Check,
+}
+
+/// Dapr picks an entry at random, and fails if that has no sidecar.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Sidecars {
+    Optional,
+    /// Required if the service has one.
+    Preferred,
+    Required,
+}
+
+/// Which instances of a service a query lists, and how.
+#[derive(PartialEq, Eq, Hash)]
+pub struct Selection {
+    pub format: Format,
+    pub sidecars: Sidecars,
+    pub passing_only: bool,
+    /// An instance must have all of them.
+    pub tags: BTreeSet<String>,
+}
+
+impl Selection {
+    pub fn matches(&self, instance: &Instance) -> bool {
+        let has_tags = || {
+            let tags = instance.tags();
+            self.tags.iter().all(|wanted| tags.iter().any(|tag| tag.eq_ignore_ascii_case(wanted)))
+        };
+        (instance.healthy || !self.passing_only) && (self.tags.is_empty() || has_tags())
+    }
+}
+
+/// An enabled instance that has an address and a weight. Others are never listed.
+#[derive(Deserialize)]
+pub struct Instance {
+    #[serde(default)]
+    ip: String,
+    port: i32,
+    #[serde(deserialize_with = "weight")]
+    weight: f64,
+    healthy: bool,
+    #[serde(default)]
+    metadata: Metadata,
+}
+
+/// As in Java, a weight that is not finite is a string.
+fn weight<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
+    let value = serde_json::Value::deserialize(deserializer)?;
+    Ok(value.as_f64().or_else(|| value.as_str()?.parse().ok()).unwrap_or(0.0))
+}
+
+impl Instance {
+    /// `json` is an enabled host of a view.
+    pub fn from_json(json: &[u8]) -> Result<Option<Self>, Refused> {
+        serde_json::from_slice(json).map(Self::listed).map_err(|_| strange())
+    }
+
+    pub fn from_host(host: &Host) -> Result<Option<Self>, Refused> {
+        let metadata = match host.metadata() {
+            "" => Metadata::new(),
+            json => serde_json::from_str(json).map_err(|_| strange())?,
+        };
+        let (ip, port) = (host.ip().to_owned(), host.port());
+        let instance = Self { ip, port, weight: host.weight(), healthy: host.healthy(), metadata };
+        Ok(instance.listed().filter(|_| host.enabled()))
+    }
+
+    fn listed(self) -> Option<Self> {
+        (self.weight > 0.0 && !self.ip.is_empty()).then_some(self)
+    }
+
+    pub fn has_sidecar(&self) -> bool {
+        self.metadata.contains_key(ID_KEY) || self.metadata.contains_key(DAPR_PORT)
+    }
+
+    /// Those of its Consul registration, or else its metadata: Traefik reads only tags.
+    pub fn tags(&self) -> Vec<String> {
+        if self.metadata.contains_key(ID_KEY) {
+            let tags = self.metadata.get(TAGS_KEY);
+            return tags.and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default();
+        }
+        let mut tags = Vec::new();
+        for (key, value) in &self.metadata {
+            if key == PLAIN_TAGS_KEY {
+                let plain = value.split(',').map(str::trim).filter(|tag| !tag.is_empty());
+                tags.extend(plain.map(str::to_owned));
+            } else if !key.starts_with(RESERVED_PREFIX) {
+                tags.push(format!("{key}={value}"));
+            }
+        }
+        tags
+    }
+
+    /// Replaces the content of `out` with the row of this instance.
+    pub fn encode(self, service: &ServiceKey, format: Format, out: &mut Vec<u8>) {
+        let (tags, has_sidecar, name) =
+            (&self.tags()[..], self.has_sidecar(), instance::consul_name(service));
+        let Self { ip, port, weight, healthy, mut metadata } = self;
+        let id = &*metadata.remove(ID_KEY).unwrap_or_else(|| format!("{name}-{ip}-{port}"));
+        metadata.retain(|key, _| !key.starts_with(RESERVED_PREFIX));
+        out.clear();
+        // Dapr reloads a service only if a (Node, ServiceID) comes, goes or changes its status.
+        // With a digest of the metadata in Node, it also notices a new DAPR_PORT under the same ID.
+        let node = &*if has_sidecar {
+            write(out, &(port, &metadata));
+            format!("{ip}-{:012x}", instance::digest(out))
+        } else {
+            ip.clone()
+        };
+        out.clear();
+        let check = Check {
+            node,
+            check_id: format!("service:{id}"),
+            name: "Service health",
+            status: if healthy { "passing" } else { "critical" },
+            service_id: id,
+            service_name: name,
+            service_tags: tags,
+        };
+        if format == Format::Check {
+            return write(out, &check);
+        }
+        let node_id = format!("00000000-0000-0000-0000-{:012x}", instance::digest(node.as_bytes()));
+        let node = Node { node, id: node_id, address: &ip, datacenter: service.namespace() };
+        let weights = Weights { passing: (weight.round() as u32).max(1), warning: 1 };
+        let (address, meta) = (&*ip, &metadata);
+        if format == Format::Health {
+            let service = Service { id, service: name, tags, address, port, meta, weights };
+            return write(out, &HealthEntry { node, service, checks: [check] });
+        }
+        let entry = CatalogEntry {
+            node,
+            service_id: id,
+            service_name: name,
+            service_tags: tags,
+            service_address: address,
+            service_port: port,
+            service_meta: meta,
+            service_weights: weights,
+        };
+        write(out, &entry);
+    }
+}
+
+pub fn write(out: &mut Vec<u8>, value: &impl Serialize) {
+    serde_json::to_writer(out, value).expect("all keys are strings");
+}
+
+/// Comes first in both kinds of entries, so that they sort alike.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Node<'a> {
+    node: &'a str,
+    #[serde(rename = "ID")]
+    id: String,
+    address: &'a str,
+    datacenter: &'a str,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Check<'a> {
+    node: &'a str,
+    #[serde(rename = "CheckID")]
+    check_id: String,
+    name: &'a str,
+    status: &'a str,
+    #[serde(rename = "ServiceID")]
+    service_id: &'a str,
+    service_name: &'a str,
+    service_tags: &'a [String],
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Weights {
+    passing: u32,
+    warning: u32,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Service<'a> {
+    #[serde(rename = "ID")]
+    id: &'a str,
+    service: &'a str,
+    tags: &'a [String],
+    address: &'a str,
+    port: i32,
+    meta: &'a Metadata,
+    weights: Weights,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct HealthEntry<'a> {
+    node: Node<'a>,
+    service: Service<'a>,
+    checks: [Check<'a>; 1],
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct CatalogEntry<'a> {
+    #[serde(flatten)]
+    node: Node<'a>,
+    #[serde(rename = "ServiceID")]
+    service_id: &'a str,
+    service_name: &'a str,
+    service_tags: &'a [String],
+    service_address: &'a str,
+    service_port: i32,
+    service_meta: &'a Metadata,
+    service_weights: Weights,
+}

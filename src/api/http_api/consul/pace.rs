@@ -1,0 +1,94 @@
+//! Spreads the work of one core's Consul requests over turns. One change wakes all of a service's
+//! watchers, and the executor runs every ready task before the core reads its sockets again.
+
+use nacre_runtime::executor::{spawn, yield_now};
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::task::{Poll, Waker};
+
+/// The work of one turn, about half a millisecond. The unit is the time to send one byte.
+pub const TURN: usize = 512 << 10;
+
+/// A task that waits; it may continue once the queue has dropped its copy.
+type Waiter = Rc<Cell<Option<Waker>>>;
+
+#[derive(Default)]
+struct Pacer {
+    /// Work admitted since the last turn that [`admit_waiters`] began.
+    spent: usize,
+    /// At most one entry per connection.
+    queue: VecDeque<(usize, Waiter)>,
+    is_running: bool,
+}
+
+thread_local! {
+    static PACER: RefCell<Pacer> = RefCell::default();
+}
+
+/// Waits for a turn in which there is time for this much work. First come, first served.
+pub async fn pace(work: usize) {
+    let waiter = PACER.with_borrow_mut(|pacer| {
+        if pacer.queue.is_empty() && pacer.spent < TURN {
+            pacer.spent += work;
+            return None;
+        }
+        let waiter = Waiter::default();
+        pacer.queue.push_back((work, waiter.clone()));
+        if !std::mem::replace(&mut pacer.is_running, true) {
+            spawn(admit_waiters()).detach();
+        }
+        Some(waiter)
+    });
+    let Some(waiter) = waiter else { return };
+    poll_fn(|context| {
+        waiter.set(Some(context.waker().clone()));
+        if Rc::strong_count(&waiter) == 1 { Poll::Ready(()) } else { Poll::Pending }
+    })
+    .await;
+}
+
+async fn admit_waiters() {
+    let admit = |pacer: &mut Pacer| {
+        pacer.spent = 0;
+        while pacer.spent < TURN
+            && let Some((work, waiter)) = pacer.queue.pop_front()
+        {
+            pacer.spent += work;
+            waiter.take().into_iter().for_each(Waker::wake);
+        }
+        pacer.is_running = !pacer.queue.is_empty();
+        pacer.is_running
+    };
+    while PACER.with_borrow_mut(admit) {
+        yield_now().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_burst_is_served_in_order_over_many_turns() {
+        let served = Rc::new(RefCell::new(Vec::new()));
+        let burst = async {
+            for number in 0..100 {
+                let served = served.clone();
+                let request = async move {
+                    pace(TURN / 4).await;
+                    served.borrow_mut().push(number);
+                };
+                spawn(request).detach();
+            }
+            while served.borrow().len() < 100 {
+                let before = served.borrow().len();
+                yield_now().await;
+                assert!(served.borrow().len() <= before + 4);
+            }
+        };
+        nacre_runtime::executor::run(burst).unwrap();
+        assert_eq!(*served.borrow(), Vec::from_iter(0..100));
+    }
+}

@@ -1,0 +1,116 @@
+//! Traefik and Prometheus discover ordinary instances through Consul's catalog (`consul.md`).
+
+use crate::tools::dapr::Process;
+use crate::tools::is_here;
+use crate::tools::prometheus::Prometheus;
+use nacre_testkit::http::mock::MockServer;
+use nacre_testkit::http::{self, request};
+use nacre_testkit::server::{Server, free_port};
+use nacre_testkit::wait::until;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::process::Command;
+
+const TOKEN: &str = "nacos:first-secret";
+
+fn start() -> Server {
+    let settings = ["-D", "nacre.consul.enabled=true", "-D", "nacos.core.auth.enabled=true"];
+    let server = Server::start_with(&settings);
+    http::send_ok(&server, "POST", "/nacos/v3/auth/user/admin?password=first-secret");
+    server
+}
+
+/// Registers, updates or deregisters a persistent instance.
+fn change(server: &Server, method: &str, service: &str, port: u16, more: &[(&str, &str)]) {
+    let port = port.to_string();
+    let own = [("serviceName", service), ("ip", "127.0.0.1"), ("port", &port)];
+    let common = [("ephemeral", "false"), ("username", "nacos"), ("password", "first-secret")];
+    let fields = [&own[..], &common, more].concat();
+    request(server, method, "/nacos/v1/ns/instance").query(&fields).send_ok();
+}
+
+fn backend(text: &'static str) -> u16 {
+    MockServer::start(move |request| request.respond(200, text)).port()
+}
+
+#[test]
+#[ignore = "slow: tests/run --all"]
+fn traefik_routes_by_tags_when_it_polls_and_when_it_watches() {
+    if !is_here("traefik") {
+        return;
+    }
+    for mode in ["refreshinterval=200ms", "watch=true"] {
+        let (server, port) = (start(), free_port());
+        let rule = "Host(`shop.test`)";
+        let metadata = json!({"traefik.enable": "true", "traefik.http.routers.shop.rule": rule});
+        let metadata = [("metadata", &*metadata.to_string())];
+        let (blue, green) = (backend("blue"), backend("green"));
+        change(&server, "POST", "orders", blue, &metadata);
+        change(&server, "POST", "hidden", blue, &[]);
+        let provider = [
+            &format!("endpoint.address={}", server.address()),
+            &format!("endpoint.token={TOKEN}"),
+            "exposedbydefault=false",
+            mode,
+        ];
+        let mut traefik =
+            Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/target/tools/traefik"));
+        traefik.arg(format!("--entrypoints.web.address=127.0.0.1:{port}"));
+        traefik.arg("--providers.providersthrottleduration=100ms").current_dir(server.home());
+        traefik.args(provider.map(|option| format!("--providers.consulcatalog.{option}")));
+        let _traefik = Process(traefik.spawn().expect("run Traefik"));
+        let get = |host: &str| request(port, "GET", "/").header("host", host).try_send().ok();
+        let serves = |host: &str, expected: &[&str]| {
+            until(&format!("{host} is served by {expected:?} with {mode}"), || {
+                let texts: BTreeSet<_> = (0..8).filter_map(|_| get(host)?.ok_text()).collect();
+                texts.iter().eq(expected)
+            });
+        };
+        serves("shop.test", &["blue"]);
+        assert_eq!(get("hidden").expect("a response").status, 404);
+        change(&server, "POST", "orders", green, &metadata);
+        serves("shop.test", &["blue", "green"]);
+        change(&server, "PUT", "orders", blue, &[metadata[0], ("enabled", "false")]);
+        serves("shop.test", &["green"]);
+        change(&server, "POST", "pay@@billing", blue, &[("metadata", "traefik.enable=true")]);
+        serves("pay-billing", &["blue"]);
+        change(&server, "DELETE", "orders", green, &[]);
+        serves("shop.test", &[]);
+    }
+}
+
+#[test]
+#[ignore = "slow: tests/run --all"]
+fn prometheus_discovers_and_scrapes_tagged_instances() {
+    if !is_here("prometheusfull") {
+        return;
+    }
+    let (server, exporter) = (start(), backend("orders_total 7\n"));
+    change(&server, "POST", "orders", exporter, &[("metadata", "tags=metrics,zone=east")]);
+    change(&server, "POST", "untagged", exporter, &[]);
+    let discovery = json!({
+        "server": server.address(), "token": TOKEN, "tags": ["metrics"], "refresh_interval": "1s",
+    });
+    let copy = |from: &str, to: &str| json!({"source_labels": [format!("__meta_consul_{from}")], "target_label": to});
+    let labels =
+        [copy("service", "service"), copy("service_metadata_zone", "zone"), copy("dc", "dc")];
+    let job = json!({
+        "job_name": "consul", "scrape_interval": "1s",
+        "consul_sd_configs": [discovery], "relabel_configs": labels,
+    });
+    let program = concat!(env!("CARGO_MANIFEST_DIR"), "/target/tools/prometheusfull");
+    let prometheus = Prometheus::start(program, &json!({"scrape_configs": [job]}).to_string());
+    let has_sample = |labels: &str| {
+        until(labels, || !prometheus.query(&format!("orders_total{{{labels}}} == 7")).is_empty());
+    };
+    has_sample(r#"service="orders",zone="east",dc="public""#);
+    change(&server, "POST", "billing", exporter, &[("metadata", "tags=metrics")]);
+    change(&server, "DELETE", "orders", exporter, &[]);
+    has_sample(r#"service="billing""#);
+    until("only billing is a target", || {
+        let targets = prometheus.api("/api/v1/targets")["activeTargets"].take();
+        let service = |target: &Value| target["labels"]["service"].clone();
+        targets.as_array().expect("a list").iter().map(service).eq([json!("billing")])
+    });
+    assert!(!prometheus.log().contains("level=error"), "{}", prometheus.log());
+}
