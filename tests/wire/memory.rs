@@ -196,7 +196,6 @@ fn responses_that_nobody_reads_and_unfinished_requests_stay_within_the_limit() {
         provider.register(&orders, &instance("127.0.0.1", 1, &[])).is_ok()
     });
     drop(unread);
-    let before = settled(&server, rejected);
     let part = vec![b'x'; 9 * MB];
     let unfinished: Vec<_> = (0..40)
         .map(|_| {
@@ -209,7 +208,7 @@ fn responses_that_nobody_reads_and_unfinished_requests_stay_within_the_limit() {
             http
         })
         .collect();
-    until_metric(&server, rejected, before + 1.0);
+    until_metric(&server, r#"nacre_limit_reached_total{limit="unfinished_uploads"}"#, 1.0);
     client(&server).health_check().unwrap();
     drop(unfinished);
     until("memory is free again", || publish(&server, "public", "small", "x").status == 200);
