@@ -59,6 +59,7 @@ mod large_services;
 mod limits;
 mod limits_by_point;
 mod liveness;
+mod long_lists;
 mod memory;
 mod memory_peaks;
 mod naming;

@@ -8,10 +8,12 @@ pub use crate::fault::ParseError;
 use crate::form::{self, Form};
 use crate::lock::LockOperationRequest;
 use crate::naming::{
-    BatchInstanceRequest, FuzzyWatchRequest, InstanceRequest, ServiceListRequest,
+    BatchInstanceRequest, FuzzyWatchRequest, Instance, InstanceRequest, ServiceListRequest,
     ServiceQueryRequest, SubscribeServiceRequest,
 };
 use crate::scan::Scan;
+use crate::text::Text;
+use crate::value::LIST_ITEMS_MAX;
 
 /// The module that a request belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -230,6 +232,33 @@ impl Kind {
     /// An index below `Kind::ALL.len()`, for tables of counters.
     pub const fn index(self) -> usize {
         self as usize
+    }
+}
+
+/// An upper bound of the memory that parsing a JSON text, or a list of pairs, allocates for its
+/// elements. Strings are not included: they take at most the size of the text.
+pub fn element_bytes_max(text: &[u8]) -> usize {
+    // A list may have twice the capacity that it needs, and a map is copied once.
+    const OBJECT_BYTES: usize = 2 * size_of::<Instance<'_>>();
+    const ELEMENT_BYTES: usize = 2 * size_of::<(Text<'_>, Text<'_>)>();
+    let (mut objects, mut elements) = (0, 0);
+    for chunk in text.chunks(usize::from(u8::MAX)) {
+        let count = |wanted: u8| chunk.iter().map(|byte| u8::from(*byte == wanted)).sum::<u8>();
+        objects += usize::from(count(b'{'));
+        elements += usize::from(count(b','));
+    }
+    objects.min(LIST_ITEMS_MAX) * OBJECT_BYTES + elements * ELEMENT_BYTES
+}
+
+impl Kind {
+    /// An upper bound of the memory that [`Request::parse`] allocates for a body.
+    pub fn parsed_bytes_max(self, body: &[u8]) -> usize {
+        /// One map of the largest size.
+        const FLAT_BYTES_MAX: usize = 3 * LIST_ITEMS_MAX * size_of::<(Text<'_>, Text<'_>)>();
+        let elements = element_bytes_max(body);
+        // The commas of a publish are mostly in its content.
+        body.len()
+            + if self == Kind::ConfigPublish { elements.min(FLAT_BYTES_MAX) } else { elements }
     }
 }
 

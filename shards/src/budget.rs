@@ -32,6 +32,16 @@ const SMALL_NAMESPACE_PERCENT: u64 = 3;
 /// A connection with fewer subscriptions or listeners has few.
 const FEW_WATCHES: usize = 1_000;
 
+/// Once state may not grow, the watches of one namespace may take this share of the capacity.
+const NAMESPACE_WATCH_PERCENT: u64 = 5;
+
+/// A watch, its topic and a typical name.
+const WATCH_BYTES: u64 = 256;
+
+/// The share of the limit that the index of config history may take. Exceeding it deletes history,
+/// so it does not depend on the capacity, which varies with the load.
+const HISTORY_PERCENT: u64 = 15;
+
 const UNCHECKED_BUFFER_BYTES: usize = 64 << 10;
 
 /// The share of a smaller member's limit that is assumed to be capacity. Its overhead is unknown.
@@ -107,6 +117,12 @@ impl Budget {
     /// The memory limit of this node.
     pub fn limit(&self) -> u64 {
         self.limit
+    }
+
+    /// The limit that the other members apply to replicated state. It is below [`Budget::limit`] if
+    /// this node has more overhead than they assume, as with many shards.
+    pub fn advertised_limit(&self) -> u64 {
+        (self.capacity() / PEER_PERCENT).saturating_mul(100).clamp(1, self.limit.max(1))
     }
 
     pub fn usage(&self) -> &Arc<Usage> {
@@ -207,8 +223,6 @@ impl Budget {
 
     /// Whether a client with `held` subscriptions, listeners or long polls may add `more`.
     pub fn has_watch_room(&self, held: usize, more: usize) -> bool {
-        /// A watch, its topic and a typical name.
-        const WATCH_BYTES: u64 = 256;
         let percent = if held < FEW_WATCHES { WATCH_PERCENT } else { STATE_PERCENT };
         self.heap_used() + more as u64 * WATCH_BYTES <= share(self.capacity(), percent)
     }
@@ -219,6 +233,32 @@ impl Budget {
     /// The budget is exhausted. The rejection is counted.
     pub fn admit_watches(&self, held: usize, more: usize) -> Result<(), Rejection> {
         if self.has_watch_room(held, more) { Ok(()) } else { Err(self.count(Rejection::Memory)) }
+    }
+
+    /// Checks that watches may be added in these namespaces. They are read only if memory is low.
+    ///
+    /// # Errors
+    /// One of them has used its share. The rejection is counted.
+    pub fn admit_watches_in<'a>(
+        &self,
+        namespaces: impl IntoIterator<Item = &'a str>,
+    ) -> Result<(), Rejection> {
+        let (capacity, mut previous) = (self.capacity(), None);
+        let is_large = |namespace| {
+            previous.replace(namespace) != Some(namespace)
+                && positive(self.usage.of(namespace).watches) * WATCH_BYTES
+                    > share(capacity, NAMESPACE_WATCH_PERCENT)
+        };
+        let is_low = self.heap_used() > share(capacity, STATE_PERCENT);
+        if is_low && namespaces.into_iter().any(is_large) {
+            return Err(self.count(Rejection::Memory));
+        }
+        Ok(())
+    }
+
+    /// The memory that the index of config history may take.
+    pub fn history_limit(&self) -> u64 {
+        share(self.limit, HISTORY_PERCENT)
     }
 
     /// Counts a rejection, and returns it.

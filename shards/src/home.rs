@@ -24,6 +24,7 @@ pub mod requests;
 pub mod turn;
 pub mod users;
 
+use crate::budget::usage::Ledger;
 use crate::config::table::Tables;
 use crate::containers::intern::Interner;
 use crate::counts::Counters;
@@ -280,6 +281,11 @@ impl HomeState {
                 return;
             }
         }
+    }
+
+    /// The accounts of this core's watches.
+    pub(crate) fn ledgers(&mut self) -> [&mut Ledger; 3] {
+        [&mut self.subscriptions.ledger, &mut self.listeners.ledger, &mut self.polls.ledger]
     }
 
     /// Whether timers are due that [`HomeState::tick`] left for the next call.

@@ -162,7 +162,7 @@ pub enum CoreRequest {
     /// To the Raft core: calls the lock service. Answered with `Opened`.
     Lock { waiter: Waiter, call: Box<LockCall> },
     /// To the home side of any core: lists its listeners.
-    Listeners { waiter: Waiter, of: Box<ListenerFilter> },
+    Listeners { waiter: Waiter, of: Box<ListenerFilter>, from: u32 },
     /// To the home side of any core: queries its config clients at one address for their metrics.
     /// Answered when all have responded, or after a second.
     QueryClients { waiter: Waiter, query: Box<ClientQuery> },

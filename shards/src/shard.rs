@@ -6,6 +6,7 @@
 //! carried out in order. Core requests to the own core are handled in order before the call
 //! returns.
 
+use crate::budget::usage::Ledger;
 use crate::config::function_mode::FunctionMode;
 use crate::config::table::Tables;
 use crate::core_notifier::Publisher;
@@ -95,6 +96,9 @@ impl Shard {
     pub fn with_tables(mut self, tables: Arc<Tables>) -> Self {
         self.owner.read_from(tables.clone());
         self.owner.watch_checks();
+        for ledger in self.home.ledgers() {
+            *ledger = Ledger::new(tables.budget().usage().clone());
+        }
         self.home.config_tables = tables;
         self
     }
@@ -202,6 +206,7 @@ impl Shard {
         if now.tick_ms >= self.owner_tick {
             self.owner_tick = now.tick_ms + OWNER_TICK_MS;
             self.owner.tick(now);
+            self.home.ledgers().into_iter().for_each(Ledger::settle);
         }
         if self.owner.handle_timers(now) {
             self.blocked_at = None;
@@ -381,8 +386,8 @@ fn respond(
             home.reset(&reset, turn);
             Some(CoreReply::Opened { waiter, answer: Answer::Done })
         }
-        CoreRequest::Listeners { waiter, of } => {
-            Some(CoreReply::Opened { waiter, answer: home.listeners_of(&of) })
+        CoreRequest::Listeners { waiter, of, from: start } => {
+            Some(CoreReply::Opened { waiter, answer: home.listeners_of(&of, start) })
         }
         CoreRequest::Open { waiter, order } if owner.hand_over(from, waiter, &order) => None,
         request => Some(owner.handle(turn.now, from, request)),

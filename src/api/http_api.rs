@@ -15,6 +15,7 @@ mod console_api;
 pub mod consul;
 mod delivery;
 mod describe;
+mod document;
 mod domains;
 mod encoding;
 pub mod extension;
@@ -42,6 +43,7 @@ mod single_sign_on;
 mod sites;
 mod table;
 mod targets;
+mod top;
 
 use crate::console::{self, Browser};
 use bytes::Bytes;
@@ -79,7 +81,8 @@ use nacre_shards::naming::view::{Filter, View};
 use nacre_transport::http1::body::{self, BodyRefusal, Room};
 use nacre_transport::http1::reply::{self, Reply};
 use nacre_transport::http1::server::Server;
-use nacre_transport::http1::{Ends, Incoming, Method, Request, StatusCode, header, limits, pause};
+use nacre_transport::http1::{Ends, Incoming, Method, Request, StatusCode};
+use nacre_transport::http1::{gzip, header, limits, pause};
 use operation::{BoxedHandler, Handler, Inline, Operation};
 use request::{FORWARDED, decodable_encodings, parameters, source, text_of};
 use route::{Found, Label, Route, Routes};
@@ -224,7 +227,7 @@ impl Api {
             Found::Nothing => Box::pin(consul::serve(&self, ends, &head, body, &mut number)).await,
         };
         let reply = response::secured(reply, self.is_console);
-        let reply = reply::compressed(reply, decodable_encodings(&head));
+        let reply = gzip::compressed(reply, decodable_encodings(&head));
         let took_us = epoch.elapsed_us().saturating_sub(begun_us);
         counted.path(number, head.method.as_str(), reply.status().as_u16(), took_us);
         if let Some(series) = series {
@@ -292,12 +295,9 @@ impl Api {
         let content_type = text_of(head, header::CONTENT_TYPE).unwrap_or_default();
         let mut files = Vec::new();
         let body = encoding::unmarked_body(kept.bytes());
-        let parsed = parameters(head, route, content_type, &body, &mut files);
-        let form = match parsed {
+        let form = match parameters(head, route, content_type, &body, &mut files).await {
             Ok(form) => form,
-            Err(malformed) => {
-                return response::refused(&Refused::invalid(malformed.to_string()), version);
-            }
+            Err(refused) => return response::refused(&refused, version),
         };
         let mut input = Input {
             form,
@@ -392,7 +392,8 @@ impl Api {
             Box::pin(barrier.wait()).await?;
         }
         let _permit = operation.is_search.then(|| self.searches.enter()).transpose()?;
-        input.tenant().scope(pin!(handler(self, input))).await
+        let handler = memory::with_room_to_parse(operation, input, || handler(self, input));
+        input.tenant().scope(pin!(handler)).await
     }
 
     fn active_read_barrier(&self) -> Option<&ReadBarrier> {

@@ -232,7 +232,15 @@ fn serve<M: Into<Encoded>>(
         let audited = audit::request(op, call.peer);
         // The check comes first, so that a revoked stream sends nothing more.
         let work = future::or(caller.until_revoked(), work(&caller, &call.message, &call.client));
-        let answered = scope(audited.clone(), pin!(work)).await;
+        let work = pin!(work);
+        let mut authenticated = Ok(());
+        if call.message.len() > heap::UNCHECKED_BYTES {
+            authenticated = scope(audited.clone(), Box::pin(caller.authenticate()).as_mut()).await;
+        }
+        let answered = match authenticated {
+            Ok(()) => scope(audited.clone(), work).await,
+            Err(denial) => Err(denial.into()),
+        };
         audited.inspect(|audited| audit::finish(audited, &answered));
         call.client.end(said(answered));
     }
@@ -292,9 +300,9 @@ impl TypedApi {
 /// have two bytes on the wire and 24 in memory.
 pub fn read<M: Message + Default>(message: &[u8]) -> Outcome<M> {
     const EXPANSION: usize = 24;
-    if message.len() > heap::UNCHECKED_BYTES && !heap::admit(message.len() * EXPANSION) {
-        return Err(Refusal::new(Status::ResourceExhausted, "not enough memory for the request"));
-    }
+    let bytes = if message.len() > heap::UNCHECKED_BYTES { message.len() * EXPANSION } else { 0 };
+    let _reservation = heap::reserve(bytes)
+        .ok_or_else(|| Refusal::new(Status::ResourceExhausted, heap::REQUEST_REJECTED))?;
     read_flat(message)
 }
 

@@ -195,6 +195,23 @@ impl Authenticator {
         self.0.tables.identities()
     }
 
+    /// Authenticates a gRPC request by its headers, before its body is parsed.
+    ///
+    /// # Errors
+    /// Why the request is denied, or who has to decide first.
+    pub fn authenticate<'h>(
+        &self,
+        headers: impl Iterator<Item = (&'h str, &'h str)>,
+        now: Now,
+    ) -> Result<(), Undecided> {
+        if self.0.policy.clients {
+            let mut credentials = Credentials::default();
+            headers.for_each(|(name, value)| credentials.add(name, value));
+            self.known(&credentials, now, &self.identities().now())?;
+        }
+        Ok(())
+    }
+
     /// Authorizes one gRPC request and returns its user. Does nothing while authentication of
     /// clients is off; otherwise a cached token costs some 0.15 µs. A batch listen keeps only those
     /// contexts that the user may read.

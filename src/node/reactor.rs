@@ -26,5 +26,6 @@ mod secured;
 pub mod shard_client;
 pub mod task_calls;
 pub mod turn;
+mod turn_timer;
 
 pub use incoming::TASKS_FROM;

@@ -17,6 +17,7 @@ mod descriptors;
 mod fallback;
 #[cfg(any(test, feature = "simulation"))]
 pub mod simulated;
+mod slices;
 mod task_local;
 mod tasks;
 mod threads;
@@ -28,6 +29,7 @@ pub use connect::{connect, within};
 pub use deadline::{resolve, resolve_blocking};
 pub use descriptors::{EventFlags, Listener, Pollable, Watched, watch};
 pub use fallback::{FALLBACK_DELAY, connect_any};
+pub use slices::{cooperate, for_each};
 pub use task_local::with_task_local;
 pub use threads::{Thread, spawn_thread, spawn_thread_on};
 pub use timers::{Sleep, sleep};
@@ -61,6 +63,8 @@ struct Local {
     /// The CPUs that the process may use; this thread may be pinned to one of them.
     cpus: Option<CpuSet>,
     rounds: Cell<u32>,
+    /// When sliced work must yield; `None` until some runs in this round.
+    slice_end: Cell<Option<Instant>>,
 }
 
 thread_local! {
@@ -113,6 +117,7 @@ fn run_with<T>(cpus: Option<CpuSet>, work: impl Future<Output = T>) -> io::Resul
         tenant_jobs: blocking::Worker::new("jobs"),
         cpus,
         rounds: Cell::new(0),
+        slice_end: Cell::new(None),
     });
     let before = CURRENT.with_borrow_mut(|current| current.replace(Rc::clone(&local)));
     assert!(before.is_none(), "one executor a thread");
@@ -127,6 +132,7 @@ fn run_with<T>(cpus: Option<CpuSet>, work: impl Future<Output = T>) -> io::Resul
             return Ok(output);
         }
         local.0.tasks.run_ready();
+        local.0.slice_end.set(None);
         local.0.rest();
     }
 }

@@ -21,6 +21,9 @@ pub const UNCHECKED_BYTES: usize = 64 << 10;
 /// The error message for a response that does not fit.
 pub const RESPONSE_REJECTED: &str = "not enough memory for the response; retry later";
 
+/// The error message for a request whose parsed form does not fit.
+pub const REQUEST_REJECTED: &str = "not enough memory for the request; retry later";
+
 /// Copies of a request while it is decoded and turned into a command.
 const REQUEST_COPIES: usize = 3;
 

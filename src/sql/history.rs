@@ -8,7 +8,7 @@ use super::statements as sql;
 use nacre_shards::config::details::{self, Details, Packed};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::history::{ContentLocation, Operation};
-use nacre_shards::durable::question::{HistoryGray, HistoryRow, StateQuery, StateReply};
+use nacre_shards::durable::question::{HistoryGray, HistoryRow, OlderRows, StateQuery, StateReply};
 
 /// Answers a question.
 ///
@@ -31,20 +31,27 @@ pub fn answer(
             let rows = session.read(sql::HISTORY_PAGE, &values)?;
             StateReply::Page { total, rows: read_all(rows, tenants, false) }
         }
-        StateQuery::Recent { namespace, deleted, size } => {
+        StateQuery::Recent { namespace, deleted, before, size } => {
             let mut last = session.read(sql::LAST_HISTORY, &[])?;
             let last = last.first_mut().map_or(0, Row::number);
             let [one, other] = tenants.of(namespace);
             let values = [
                 last.saturating_sub(HISTORY_SEARCHED_MAX).into(),
+                (*before).min(last + 1).into(),
                 one.into(),
                 other.into(),
                 COPIER.into(),
                 (*size as u64).into(),
             ];
             let statement = if *deleted { sql::HISTORY_DELETED } else { sql::HISTORY_RECENT };
-            let rows = read_all(session.read(statement, &values)?, tenants, false);
-            StateReply::Page { total: rows.len(), rows }
+            let rows = session.read(statement, &values)?;
+            let (count, rows) = (rows.len(), read_all(rows, tenants, false));
+            let rest = match rows.last() {
+                Some(row) if count == *size => OlderRows::Before(row.number),
+                _ if count == *size || last > HISTORY_SEARCHED_MAX => OlderRows::Unsearched,
+                _ => OlderRows::None,
+            };
+            StateReply::Recent { rows, rest }
         }
         StateQuery::Row { key, number } => {
             let rows = session.read(sql::HISTORY_ROW, &[(*number).into()])?;

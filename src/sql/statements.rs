@@ -215,14 +215,14 @@ pub const HISTORY_PAGE: Statement =
 
 pub const HISTORY_RECENT: Statement = history!(
     "''",
-    "nid > ? AND (tenant_id == ? OR tenant_id == ?)",
+    "nid > ? AND nid < ? AND (tenant_id == ? OR tenant_id == ?)",
     no_copies!(),
     " ORDER BY nid DESC LIMIT ?"
 );
 
 pub const HISTORY_DELETED: Statement = history!(
     "''",
-    "nid > ? AND (tenant_id == ? OR tenant_id == ?)",
+    "nid > ? AND nid < ? AND (tenant_id == ? OR tenant_id == ?)",
     no_copies!(),
     " AND op_type LIKE 'D%' ORDER BY nid DESC LIMIT ?"
 );

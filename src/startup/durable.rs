@@ -9,6 +9,8 @@ use nacre_api::local_admin::reset;
 use nacre_api::local_admin::{outside, restore};
 use nacre_auth::Policy;
 use nacre_node::reactor::replica::{Durable, Replica};
+use nacre_node::telemetry::counter::Counter;
+use nacre_node::telemetry::metrics;
 use nacre_runtime::clock::{Clock, Epoch};
 use nacre_runtime::executor;
 use nacre_runtime::process::failure::{Failure, exit};
@@ -30,6 +32,9 @@ use std::time::Duration;
 
 /// Interval of removing history that is too old, as in Nacos.
 const SWEEP_EVERY: Duration = Duration::from_secs(600);
+
+/// Interval of comparing the history index with its share of the memory.
+const INDEX_CHECK_EVERY: Duration = Duration::from_secs(1);
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -224,6 +229,34 @@ pub async fn sweep(durable: Rc<Durable>, epoch: Epoch, retention_days: u32) {
                 target: "nacre::boot::durable",
                 max_rows = SWEPT_MAX,
                 "deleted expired config history"
+            );
+        }
+    }
+}
+
+/// Deletes the oldest history while its index exceeds its share of the memory limit. Only the
+/// leader does.
+pub async fn bound_history_index(durable: Rc<Durable>, metrics: metrics::Core) {
+    loop {
+        executor::sleep(INDEX_CHECK_EVERY).await;
+        let Some(group) = durable.group() else { continue };
+        let limit = durable.tables.budget().history_limit();
+        let excess = |replica: &mut Replica| replica.state().history().excess_before_ms(limit);
+        let is_leader = |status: raft::Status| status.leader == Some(status.node);
+        let mut sweeps = 0;
+        while let Some(before_ms) = group.try_with(excess).flatten()
+            && is_leader(group.status())
+            && group.put(Command::SweepHistory { before_ms }.encode()).await.is_ok()
+        {
+            sweeps += 1;
+        }
+        if sweeps > 0 {
+            metrics.add(Counter::LimitHistoryIndex, sweeps);
+            tracing::warn!(
+                target: "nacre::boot::durable",
+                limit,
+                "deleted the oldest config history, because its index exceeded its share of \
+                 nacre.memory.limit"
             );
         }
     }

@@ -265,7 +265,7 @@ impl Monitor {
             voters: status.voters() as u16,
             membership_index: status.membership_index.unwrap_or(0),
             awaits_clients: node.awaits_clients.get(),
-            memory_limit: node.shared.tables.budget().limit(),
+            memory_limit: node.shared.tables.budget().advertised_limit(),
             function_mode: node.shared.tables.modules().local(),
             report: Some(assessment.report.clone()),
             ..View::default()

@@ -120,8 +120,10 @@ impl Remembered {
     /// Drops them when their clients had time to register again.
     async fn expire(self) {
         let (began, mut departure) = (now(), Departure::LAST_RUN);
+        // The first sweep counts the instances, before most of their clients can return.
+        let mut delay = Duration::ZERO;
         loop {
-            sleep(EXPIRY_POLL).await;
+            sleep(std::mem::replace(&mut delay, EXPIRY_POLL)).await;
             let elapsed_ms = (now() - began).as_millis() as u64;
             let Some(part) = departure.due(elapsed_ms, self.conditions().await) else { continue };
             let outstanding = self.forget_part(part).await;

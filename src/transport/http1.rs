@@ -9,6 +9,7 @@ mod bad_head;
 pub mod body;
 pub mod date;
 pub mod form;
+pub mod gzip;
 pub mod limits;
 mod readiness;
 pub mod reply;

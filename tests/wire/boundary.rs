@@ -7,6 +7,7 @@
 
 mod grpc;
 mod http;
+mod largest;
 
 use crate::wire::support::metric;
 use nacre_testkit::random::Random;

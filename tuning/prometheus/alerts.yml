@@ -151,6 +151,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of the limit {{ $labels.limit }}."
+      - alert: NacreLongTurns
+        expr: max without (core) (nacre_core_longest_turn_seconds) > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A core of {{ $labels.instance }} repeatedly blocks its clients for {{ $value | humanizeDuration }}."
       - alert: NacreKnownPassword
         expr: nacre_known_passwords > 0
         for: 5m

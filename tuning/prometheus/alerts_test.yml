@@ -321,6 +321,20 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: nacre, instance: a, limit: connections}
             exp_annotations: {summary: "a uses 90% of the limit connections."}
+  - name: "NacreLongTurns: one long turn does not fire"
+    interval: 1m
+    input_series:
+      - series: 'nacre_core_longest_turn_seconds{job="nacre",instance="a",core="0"}'
+        values: 0.2x2 0.001x10 0.2x20
+      - series: 'nacre_core_longest_turn_seconds{job="nacre",instance="a",core="1"}'
+        values: 0.001x34
+    alert_rule_test:
+      - {alertname: NacreLongTurns, eval_time: 12m, exp_alerts: []}
+      - alertname: NacreLongTurns
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre, instance: a}
+            exp_annotations: {summary: "A core of a repeatedly blocks its clients for 200ms."}
   - name: "NacreKnownPassword: clears when the password is changed"
     interval: 1m
     input_series:

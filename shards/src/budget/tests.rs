@@ -49,6 +49,29 @@ fn the_smallest_member_and_sockets_reduce_the_capacity() {
 }
 
 #[test]
+fn a_member_with_much_overhead_advertises_a_lower_limit() {
+    let (member, (peer, _)) = (budget(Quotas::default()).0, budget(Quotas::default()));
+    member.set_overhead(10 * MIB as u64, 0);
+    assert_eq!(member.advertised_limit(), member.limit());
+    member.set_overhead(60 * MIB as u64, 0);
+    peer.set_peer_limit(Some(member.advertised_limit()));
+    assert!(member.state_limit().abs_diff(peer.state_limit()) < 1_000);
+}
+
+#[test]
+fn when_memory_is_low_a_namespace_with_many_watches_adds_none() {
+    thread_local!(static HEAP: std::cell::Cell<u64> = const { std::cell::Cell::new(0) });
+    let budget = Budget::new(100 * MIB as u64, || HEAP.get(), Quotas::default());
+    let mut ledger = Ledger::new(budget.usage().clone());
+    ledger.add("large", Amount::watches(30_000));
+    ledger.add("small", Amount::watches(10_000));
+    assert_eq!(budget.admit_watches_in(["large"]), Ok(()));
+    HEAP.set(51 * MIB as u64);
+    assert_eq!(budget.admit_watches_in(["small", "small", "new"]), Ok(()));
+    assert_eq!(budget.admit_watches_in(["small", "large"]), Err(Rejection::Memory));
+}
+
+#[test]
 fn a_quota_covers_all_ledgers_and_pending_growth() {
     let quota = Quota { default: Some(3), by_namespace: [("free".into(), None)].into() };
     let (budget, mut first) = budget(Quotas { instances: quota, ..Quotas::default() });

@@ -1,6 +1,6 @@
 //! What each namespace uses.
 //!
-//! Each owner core and the replicated state have a [`Ledger`] with one account for each namespace.
+//! Each core and the replicated state have a [`Ledger`] with one account for each namespace.
 //! An account has one writer, so cores do not contend. Readers add up a namespace's accounts, which
 //! only happens if it has a quota or memory is low.
 
@@ -32,12 +32,19 @@ pub struct Amount {
     pub instance_bytes: i64,
     /// Memory of the index of config history. Only the node frees it, so no quota applies.
     pub history_bytes: i64,
+    /// Subscriptions, listeners, and the configs of held long polls.
+    pub watches: i64,
 }
 
 impl Amount {
     /// Stored bytes only.
     pub fn stored(bytes: usize) -> Self {
         Self { stored_bytes: bytes as i64, ..Self::default() }
+    }
+
+    /// Watches only.
+    pub fn watches(watches: i64) -> Self {
+        Self { watches, ..Self::default() }
     }
 
     /// The estimated memory.
@@ -50,13 +57,15 @@ impl Amount {
         Self::from_fields(self.fields().map(|field| field.max(0)))
     }
 
-    fn fields(self) -> [i64; 5] {
-        [self.instances, self.configs, self.stored_bytes, self.instance_bytes, self.history_bytes]
+    fn fields(self) -> [i64; 6] {
+        let Self { instances, configs, stored_bytes, instance_bytes, history_bytes, watches } =
+            self;
+        [instances, configs, stored_bytes, instance_bytes, history_bytes, watches]
     }
 
-    fn from_fields(fields: [i64; 5]) -> Self {
-        let [instances, configs, stored_bytes, instance_bytes, history_bytes] = fields;
-        Self { instances, configs, stored_bytes, instance_bytes, history_bytes }
+    fn from_fields(fields: [i64; 6]) -> Self {
+        let [instances, configs, stored_bytes, instance_bytes, history_bytes, watches] = fields;
+        Self { instances, configs, stored_bytes, instance_bytes, history_bytes, watches }
     }
 }
 
@@ -94,7 +103,7 @@ impl Sum for Amount {
 #[derive(Debug)]
 struct Account {
     namespace: Arc<str>,
-    fields: [AtomicI64; 5],
+    fields: [AtomicI64; 6],
 }
 
 impl Account {

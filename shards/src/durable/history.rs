@@ -27,8 +27,8 @@ use std::sync::Arc;
 /// Rows removed by one sweep: a few tenths of a millisecond.
 pub const SWEPT_MAX: usize = 1_000;
 
-/// Rows searched for the latest changes of a namespace: less than a millisecond.
-const SEARCHED_MAX: usize = 50_000;
+/// Rows that one query for the latest changes searches: less than a millisecond.
+const SEARCHED_MAX: usize = 8_192;
 
 /// Minimum number of holes for compacting the queue.
 const HOLES_MIN: usize = 1_024;
@@ -152,6 +152,8 @@ pub struct History {
     /// Numbers of chains.
     by_key: Index,
     bytes: u64,
+    /// The memory of the index.
+    index_bytes: i64,
     ledger: Ledger,
 }
 
@@ -215,35 +217,35 @@ impl History {
         numbers
     }
 
-    /// Numbers of the newest rows of a namespace, newest first, among the last `SEARCHED_MAX` of
-    /// all.
-    pub fn newest_of(&self, namespace: &str, size: usize) -> Vec<u64> {
-        let is_wanted = |item: &&Item| {
-            // The chain of a hole may be gone.
-            item.weight.is_some() && is_listed(&self.chains[item.config].key, namespace)
-        };
-        let newest = self.items.iter().rev().take(SEARCHED_MAX).filter(is_wanted);
-        newest.take(size).map(|item| item.number).collect()
-    }
-
-    /// Number of the newest row of each wanted config of a namespace, newest first, among the last
-    /// `SEARCHED_MAX` of all rows.
-    pub fn last_of_each(
+    /// Numbers of the newest wanted rows of a namespace that are below `before`, newest first, and
+    /// the `before` of the next call unless all rows were searched. `is_wanted` is also passed
+    /// whether a row is the newest of its config.
+    pub fn recent(
         &self,
         namespace: &str,
-        size: usize,
-        is_wanted: impl Fn(&ConfigKey) -> bool,
-    ) -> Vec<u64> {
-        let newest = (0..self.items.len()).rev().take(SEARCHED_MAX);
-        let last = newest.filter_map(|at| {
+        (before, size): (u64, usize),
+        is_wanted: impl Fn(&ConfigKey, bool) -> bool,
+    ) -> (Vec<u64>, Option<u64>) {
+        let (mut numbers, mut at) =
+            (Vec::new(), self.items.partition_point(|it| it.number < before));
+        let first = at.saturating_sub(SEARCHED_MAX);
+        while at > first && numbers.len() < size {
+            at -= 1;
             let item = &self.items[at];
-            item.weight?;
-            let chain = &self.chains[item.config];
-            let is_last = chain.last == self.base + at as u64;
-            (is_last && is_listed(&chain.key, namespace) && is_wanted(&chain.key))
-                .then_some(item.number)
-        });
-        last.take(size).collect()
+            // The chain of a hole may be gone.
+            let Some(chain) = item.weight.map(|_| &self.chains[item.config]) else { continue };
+            let is_newest = chain.last == self.base + at as u64;
+            if is_listed(&chain.key, namespace) && is_wanted(&chain.key, is_newest) {
+                numbers.push(item.number);
+            }
+        }
+        (numbers, (at > 0).then(|| self.items[at - 1].number + 1))
+    }
+
+    /// The time below which a sweep reduces the index if that takes more than `bytes_max`.
+    pub fn excess_before_ms(&self, bytes_max: u64) -> Option<u64> {
+        let last = self.items.get(SWEPT_MAX).or(self.items.back())?;
+        (self.index_bytes as u64 > bytes_max).then(|| last.at_ms.max(self.items[0].at_ms) + 1)
     }
 
     /// Adds a row, which must be the newest. Returns the chain number of its config, valid until a
@@ -265,7 +267,9 @@ impl History {
                 config
             }
         };
-        self.ledger.add(key.name().namespace, footprint(key, self.chains[config].rows == 1));
+        let added = footprint(key, self.chains[config].rows == 1);
+        self.ledger.add(key.name().namespace, added);
+        self.index_bytes += added.history_bytes;
         self.bytes += u64::from(weight.bytes());
         self.items.push_back(Item { number, at_ms, next: place, weight: Some(weight), config });
         config
@@ -337,7 +341,9 @@ impl History {
         self.holes += 1;
         chain.first = item.next;
         chain.rows -= 1;
-        self.ledger.add(chain.key.name().namespace, -footprint(&chain.key, chain.rows == 0));
+        let freed = footprint(&chain.key, chain.rows == 0);
+        self.ledger.add(chain.key.name().namespace, -freed);
+        self.index_bytes -= freed.history_bytes;
         if chain.rows == 0 {
             self.by_key.remove(&chain.key, config);
             self.chains.remove(config);

@@ -32,6 +32,8 @@ pub enum StateQuery {
         namespace: Box<str>,
         /// Only the last row of each config that is not there any more.
         deleted: bool,
+        /// Only rows with a lower number.
+        before: u64,
         size: usize,
     },
     /// The row with this number, if it belongs to this config.
@@ -81,6 +83,10 @@ pub enum StateReply {
         total: usize,
         rows: Vec<HistoryRow>,
     },
+    Recent {
+        rows: Vec<HistoryRow>,
+        rest: OlderRows,
+    },
     Row(Option<Box<HistoryRow>>),
     /// By id, `public` first. Each with its number of formal configs.
     Namespaces(Vec<(Box<str>, Namespace, usize)>),
@@ -90,6 +96,17 @@ pub enum StateReply {
     Current,
     /// The rows cannot be read now.
     Failed(String),
+}
+
+/// What follows the rows of a [`StateReply::Recent`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum OlderRows {
+    #[default]
+    None,
+    /// The search continues below this number.
+    Before(u64),
+    /// An external database may have older rows, which are not searched.
+    Unsearched,
 }
 
 /// One row of history.
@@ -207,6 +224,8 @@ pub struct Rows {
     pub numbers: Vec<u64>,
     /// The current config, if it exists.
     pub entry: Option<Arc<Entry>>,
+    /// For [`StateQuery::Recent`].
+    pub rest: OlderRows,
 }
 
 /// The result of a look-up in memory.
@@ -231,17 +250,16 @@ impl State {
                 let total = numbers.len();
                 let from = number.saturating_sub(1).saturating_mul(*size);
                 let numbers = numbers.into_iter().skip(from).take(*size).collect();
-                Lookup::Rows(Rows { total, numbers, entry: None })
+                Lookup::Rows(Rows { total, numbers, ..Rows::default() })
             }
-            StateQuery::Recent { namespace, deleted, size } => {
+            StateQuery::Recent { namespace, deleted, before, size } => {
                 let is_gone = |key: &ConfigKey| {
                     self.kinds.configs.entries.get(key.name()).is_none_or(|e| e.formal.is_none())
                 };
-                let numbers = match deleted {
-                    true => self.history().last_of_each(namespace, *size, is_gone),
-                    false => self.history().newest_of(namespace, *size),
-                };
-                Lookup::Rows(Rows { total: numbers.len(), numbers, entry: None })
+                let is_wanted = |key: &_, is_newest| !deleted || is_newest && is_gone(key);
+                let (numbers, next) = self.history().recent(namespace, (*before, *size), is_wanted);
+                let rest = next.map_or(OlderRows::None, OlderRows::Before);
+                Lookup::Rows(Rows { total: numbers.len(), numbers, entry: None, rest })
             }
             StateQuery::Row { key, number } => {
                 let mut numbers = newest_first(key);
@@ -269,7 +287,7 @@ impl State {
 
     fn rows(&self, key: &ConfigKey, numbers: Vec<u64>) -> Lookup {
         let entry = self.kinds.configs.entries.get(key.name()).cloned();
-        Lookup::Rows(Rows { total: numbers.len(), numbers, entry })
+        Lookup::Rows(Rows { total: numbers.len(), numbers, entry, ..Rows::default() })
     }
 
     fn all_namespaces(&self) -> Vec<(Box<str>, Namespace, usize)> {
@@ -338,10 +356,27 @@ mod tests {
         }
         let recent = |namespace: &str, size| {
             let namespace = namespace.into();
-            numbers(&centre.state, &StateQuery::Recent { namespace, deleted: false, size }).1
+            numbers(
+                &centre.state,
+                &StateQuery::Recent { namespace, deleted: false, before: u64::MAX, size },
+            )
+            .1
         };
         assert_eq!((recent("public", 2), recent("public", 9)), (vec![3, 2], vec![3, 2, 1]));
         assert!(recent("other", 9).is_empty());
+    }
+
+    #[test]
+    fn a_search_for_recent_changes_continues_where_it_ended() {
+        let mut centre = ConfigFixture::new(Settings::default());
+        for name in ["a", "b", "c"] {
+            centre.publish(name, "1");
+        }
+        let history = centre.state.history();
+        let recent = |before| history.recent("public", (before, 2), |_, _| true);
+        assert_eq!((recent(u64::MAX), recent(2)), ((vec![3, 2], Some(2)), (vec![1], None)));
+        assert_eq!(history.excess_before_ms(10_000), None);
+        assert!(history.excess_before_ms(100) > history.oldest_ms());
     }
 
     #[test]
@@ -349,7 +384,11 @@ mod tests {
         let mut centre = ConfigFixture::new(Settings::default());
         let deleted = |centre: &ConfigFixture, size| {
             let namespace = "public".into();
-            numbers(&centre.state, &StateQuery::Recent { namespace, deleted: true, size }).1
+            numbers(
+                &centre.state,
+                &StateQuery::Recent { namespace, deleted: true, before: u64::MAX, size },
+            )
+            .1
         };
         for name in ["a", "b", "c"] {
             centre.publish(name, "1");

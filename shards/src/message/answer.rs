@@ -54,8 +54,9 @@ pub enum Answer {
     Changed(Vec<message::config::Changed>),
     /// The config listeners of one core, of `cores` in all: client address or config, and its MD5.
     Listeners {
-        cores: u16,
         found: Vec<(String, String)>,
+        /// Where the next query continues; `None` at the end.
+        next: Option<u32>,
     },
     /// Metrics that clients of one core reported, each as whole JSON.
     Metrics(Vec<Bytes>),

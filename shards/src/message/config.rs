@@ -60,10 +60,11 @@ pub enum Call {
     },
     /// The client of this ticket disconnected: its long poll ends without an answer.
     Leave,
-    /// Returns the listeners on one core, and the number of cores.
+    /// Returns listeners on one core, starting at this position.
     Listeners {
         core: Core,
         of: ListenerFilter,
+        from: u32,
     },
     /// Queries the metrics of config clients on one core.
     QueryClients {

@@ -7,6 +7,7 @@ use super::input::Input;
 use super::route::Version;
 use super::service::{fetch, hide_passwords};
 use super::service_detail::ServiceForm;
+use super::top::Top;
 use super::{Api, Outcome, Refused};
 use super::{memory, response};
 use bytes::Bytes;
@@ -14,7 +15,8 @@ use nacre_proto::json;
 use nacre_shards::key::{PUBLIC, ServiceKey};
 use nacre_shards::message::answer::{Answer, Reason};
 use nacre_shards::message::call::{Call, Case, Name, Needs, Page};
-use nacre_shards::message::inspection::{Inspection, InspectionReply, ServiceRow, Wanted};
+use nacre_shards::message::inspection::{Inspection, InspectionReply, Wanted};
+use std::cmp::Ordering;
 
 /// Maximum services or instances of one page.
 const PAGE_SIZE_MAX: i64 = 500;
@@ -46,9 +48,7 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
         let size = usize::try_from(page_size).unwrap_or_default();
         let from =
             usize::try_from(page_no.saturating_sub(1)).unwrap_or_default().saturating_mul(size);
-        let found = by_health(api, &name, case, has_unhealthy).await?;
-        count = found.len();
-        services = found.into_iter().skip(from).take(size).collect();
+        (count, services) = by_health(api, &name, case, has_unhealthy, (from, size)).await?;
     }
     let form = match (with_instances, version) {
         (false, _) if input.path.contains("/v3/console/") => ServiceForm::ConsoleLine,
@@ -75,7 +75,7 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
     })
 }
 
-/// The services with instances whose group and name contain the texts of `name`, ordered as a
+/// The number and one page of the services with instances whose group and name contain the texts of `name`, ordered as a
 /// search has them. With `unhealthy`, only those with an unhealthy instance or no enabled one,
 /// and first those that cannot serve. The directory does not know instances, so all owner cores are
 /// asked.
@@ -84,9 +84,10 @@ async fn by_health(
     name: &Name,
     case: Case,
     unhealthy: bool,
-) -> Result<Vec<ServiceKey>, Refused> {
+    (skipped, size): (usize, usize),
+) -> Result<(usize, Vec<ServiceKey>), Refused> {
     let namespace = if name.namespace.trim().is_empty() { PUBLIC } else { &name.namespace };
-    let mut found = Vec::new();
+    let (mut found, mut count) = (Top::new(skipped.saturating_add(size)), 0);
     for core in api.core_query.cores() {
         let mut next = Some(0);
         while let Some(from) = next {
@@ -103,19 +104,35 @@ async fn by_health(
                 return Err(super::strange());
             };
             next = more;
-            found.extend(rows.into_iter().filter(|row| {
+            let matches = rows.into_iter().filter(|row| {
                 row.instances > 0
                     && case.contains(row.service.group(), &name.group)
                     && case.contains(row.service.service(), &name.service)
-            }));
+            });
+            for row in matches {
+                count += 1;
+                found.push((unhealthy && row.healthy > 0 && row.any_enabled, ByName(row.service)));
+            }
         }
     }
-    found.sort_by(|one, other| order(one, unhealthy).cmp(&order(other, unhealthy)));
-    Ok(found.into_iter().map(|row| row.service).collect())
+    let page = found.into_page(skipped).await;
+    Ok((count, page.into_iter().map(|(_, ByName(service))| service).collect()))
 }
 
-fn order(row: &ServiceRow, unhealthy: bool) -> (bool, &str, &str) {
-    (unhealthy && row.healthy > 0 && row.any_enabled, row.service.group(), row.service.service())
+/// Orders services of one namespace by group, then name.
+#[derive(PartialEq, Eq)]
+struct ByName(ServiceKey);
+
+impl Ord for ByName {
+    fn cmp(&self, other: &Self) -> Ordering {
+        (self.0.group(), self.0.service()).cmp(&(other.0.group(), other.0.service()))
+    }
+}
+
+impl PartialOrd for ByName {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 /// Requests to owners at a time, so that the queues between cores have room for other requests.

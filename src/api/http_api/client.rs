@@ -9,10 +9,11 @@ pub(super) mod find;
 mod service;
 pub(super) mod subscribers;
 
+use super::document::Document;
 use super::input::Input;
 use super::operation::prelude::*;
 use super::route::Version;
-use super::{Api, Outcome, Refused, response};
+use super::{Api, Outcome, Refused, memory, response};
 use find::{Found, Parts};
 pub(super) use find::{connections, kept_clients};
 use nacre_proto::code::Code;
@@ -91,7 +92,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
 /// Refuses a list that is longer than allowed.
 fn within(api: &Api, rows: usize) -> Result<(), Refused> {
     if rows <= LISTED_MAX {
-        return Ok(());
+        return memory::check_collected(rows);
     }
     api.note_limit();
     let text = format!(
@@ -101,7 +102,7 @@ fn within(api: &Api, rows: usize) -> Result<(), Refused> {
     Err(Refused::invalid(text))
 }
 
-async fn list(api: &Api) -> Result<Value, Refused> {
+async fn list(api: &Api) -> Result<Document, Refused> {
     let mut ids = Vec::new();
     for core in api.core_query.cores() {
         let mut from = Some(0);
@@ -129,8 +130,7 @@ async fn list(api: &Api) -> Result<Value, Refused> {
         within(api, ids.len() + addresses.len())
     })
     .await?;
-    ids.extend(addresses);
-    Ok(json!(ids))
+    Ok(Document::default().array(ids.into_iter().chain(addresses), |id| Some(id.into())))
 }
 
 async fn detail(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
@@ -177,7 +177,7 @@ async fn detail(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
     Ok(shown)
 }
 
-async fn published(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
+async fn published(api: &Api, input: &Input<'_>) -> Result<Document, Refused> {
     let id = input.required("clientId")?;
     let rows = match find::client(api, id, input.version).await? {
         Found::Connection(row) => find::publications(api, row.conn).await?,
@@ -196,9 +196,10 @@ async fn published(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
         }
         Found::Logged(rows) => rows,
     };
-    let row = |row: &PublisherRow| {
+    let version = input.version;
+    let encode = move |row: &PublisherRow| {
         let service = &row.service;
-        match input.version {
+        match version {
             Version::V3 => json!({
                 "namespaceId": service.namespace(),
                 "groupName": service.group(),
@@ -223,10 +224,10 @@ async fn published(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
             }),
         }
     };
-    Ok(rows.iter().map(row).collect())
+    Ok(Document::default().array(rows, move |row| Some(encode(&row))))
 }
 
-async fn subscribed(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
+async fn subscribed(api: &Api, input: &Input<'_>) -> Result<Document, Refused> {
     let id = input.required("clientId")?;
     let rows = match find::client(api, id, input.version).await? {
         Found::Connection(row) => find::subscriptions(api, row.conn).await?,
@@ -248,9 +249,10 @@ async fn subscribed(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
         // Persistent instances belong to no client that could subscribe.
         Found::Logged(_) => Vec::new(),
     };
-    let row = |row: &FollowerRow| {
+    let version = input.version;
+    let encode = move |row: &FollowerRow| {
         let service = &row.service;
-        match input.version {
+        match version {
             Version::V3 => json!({
                 "namespaceId": service.namespace(),
                 "groupName": service.group(),
@@ -275,7 +277,7 @@ async fn subscribed(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
             }),
         }
     };
-    Ok(rows.iter().map(row).collect())
+    Ok(Document::default().array(rows, move |row| Some(encode(&row))))
 }
 
 /// This node is responsible for all clients.

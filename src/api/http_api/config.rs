@@ -67,11 +67,11 @@ impl From<JobError> for Fail {
 type Answered = Result<Reply, Fail>;
 
 impl IntoOutcome for Answered {
-    fn into_outcome(self, version: Version) -> Outcome {
+    fn into_outcome(self, input: &Input<'_>) -> Outcome {
         match self {
             Ok(reply) => Ok(reply),
             Err(Fail::Written(reply)) => Ok(*reply),
-            Err(Fail::Refused(refused)) => Err(worded(refused, version)),
+            Err(Fail::Refused(refused)) => Err(worded(refused, input.version)),
         }
     }
 }
@@ -94,7 +94,7 @@ pub(super) async fn read(api: &Api, read: ConfigRead, input: &Input<'_>) -> Outc
         ConfigRead::Query => read::client_query(api, input),
         ConfigRead::Poll => poll::poll(api, input).await,
     };
-    answered.into_outcome(input.version)
+    answered.into_outcome(input)
 }
 
 /// Whether a v1 GET is for something other than the content.

@@ -1,9 +1,14 @@
-//! Keeps large responses within the memory budget. Each stays in memory until its client has read
-//! it, and some clients never do.
+//! Keeps large requests and responses within the memory budget. A response stays in memory until
+//! its client has read it, and some clients never do.
 
+use super::input::Input;
+use super::operation::{Operation, Pending};
 use super::route::Route;
-use super::{Refused, Reply, response};
+use super::{Outcome, Refused, Reply, response};
+use futures_lite::future::poll_once;
 use http::Method;
+use nacre_node::jobs;
+use nacre_proto::request::element_bytes_max;
 use nacre_runtime::heap::{self, Reservation};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -49,6 +54,51 @@ fn exhausted() -> Refused {
 /// Reserves memory for building a response.
 pub(super) fn reserve(bytes: usize) -> Result<Reservation, Refused> {
     heap::reserve(bytes).ok_or_else(exhausted)
+}
+
+/// Fails if a list that is being collected is long, and the memory budget is exhausted.
+pub(super) fn check_collected(rows: usize) -> Result<(), Refused> {
+    const UNCHECKED_ROWS: usize = 512;
+    if rows <= UNCHECKED_ROWS || heap::admit(0) { Ok(()) } else { Err(exhausted()) }
+}
+
+/// Runs work that parses JSON of this size into a tree: on the core if it is small, otherwise as a
+/// job with reserved memory.
+pub(super) async fn parse_json<T: Send + 'static>(
+    bytes: usize,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Refused> {
+    /// The size of a tree of JSON values, relative to the text that this server writes.
+    const TREE_FACTOR: usize = 12;
+    if bytes <= heap::UNCHECKED_BYTES {
+        return Ok(work());
+    }
+    let work = move || reserve(TREE_FACTOR * bytes).map(|_reservation| work());
+    jobs::run("search", work).await?
+}
+
+/// Runs a handler if there is memory to parse its parameters, which may be lists or JSON. The
+/// reservation ends with the handler's first poll: what it has allocated is counted from then on.
+pub(super) async fn with_room_to_parse<'a>(
+    operation: &Operation,
+    input: &Input<'_>,
+    handler: impl FnOnce() -> Pending<'a>,
+) -> Outcome {
+    let mut bytes = 0;
+    if input.body.len() > heap::UNCHECKED_BYTES {
+        let values = input.form.iter().filter(|(name, _)| !["content", "before"].contains(name));
+        let is_json = matches!(input.body.trim_ascii_start().first(), Some(b'[' | b'{'));
+        let json = (is_json && !operation.has_content).then_some(input.body);
+        let texts = values.map(|(_, value)| value.as_bytes()).chain(json);
+        bytes = texts.map(element_bytes_max).sum::<usize>();
+    }
+    let reservation = heap::reserve(bytes).ok_or_else(|| Refused::busy(heap::REQUEST_REJECTED))?;
+    let mut handler = handler();
+    if let Some(outcome) = poll_once(&mut handler).await {
+        return outcome;
+    }
+    drop(reservation);
+    handler.await
 }
 
 /// Replaces the response to a read with 503 if there is no memory to keep it.

@@ -2,10 +2,11 @@
 //! need to know. The defaults are the safe ones: the permission for the route's own path, an audit
 //! record for each write, and a small body.
 
+use super::document::Document;
 use super::input::Input;
-use super::route::{Access, Label, Route, Verb, Version};
+use super::route::{Access, Label, Route, Verb};
 use super::{Api, CONTENT_BYTES_MAX, ConsulHandler, FORM_BYTES_MAX, Facts, Outcome};
-use super::{Refused, Reply, response};
+use super::{Refused, Reply};
 use nacre_node::rate_limit::Point;
 use nacre_node::telemetry::histogram::HttpRequest;
 use nacre_shards::config::function_mode::Module;
@@ -286,26 +287,33 @@ impl fmt::Debug for Operation {
     }
 }
 
-/// What a handler may return. A JSON value is sent in an envelope.
+/// What a handler may return. A JSON value or document is sent in an envelope, and streamed if
+/// it is long.
 pub(super) trait IntoOutcome {
-    fn into_outcome(self, version: Version) -> Outcome;
+    fn into_outcome(self, input: &Input<'_>) -> Outcome;
 }
 
 impl IntoOutcome for Reply {
-    fn into_outcome(self, _: Version) -> Outcome {
+    fn into_outcome(self, _: &Input<'_>) -> Outcome {
         Ok(self)
     }
 }
 
 impl IntoOutcome for Value {
-    fn into_outcome(self, _: Version) -> Outcome {
-        Ok(response::result(self.to_string().as_bytes()))
+    fn into_outcome(self, input: &Input<'_>) -> Outcome {
+        Document::from(self).into_outcome(input)
+    }
+}
+
+impl IntoOutcome for Document {
+    fn into_outcome(self, input: &Input<'_>) -> Outcome {
+        self.in_envelope().into_reply(input.patience)
     }
 }
 
 impl<T: IntoOutcome> IntoOutcome for Result<T, Refused> {
-    fn into_outcome(self, version: Version) -> Outcome {
-        self?.into_outcome(version)
+    fn into_outcome(self, input: &Input<'_>) -> Outcome {
+        self?.into_outcome(input)
     }
 }
 
@@ -317,7 +325,7 @@ macro_rules! handler {
         Operation::new(Handler::Boxed(&|api, input| {
             Box::pin(async move {
                 let ($api, $input) = (api, input);
-                IntoOutcome::into_outcome($body, input.version)
+                IntoOutcome::into_outcome($body, input)
             })
         }))
     }};

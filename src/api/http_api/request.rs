@@ -1,7 +1,9 @@
 //! Extracts headers, parameters and the client's address from a request.
 
+use super::Refused;
 use super::route::Route;
 use http::request::Parts;
+use nacre_runtime::heap;
 use nacre_transport::http1::form::{self, Form};
 use nacre_transport::http1::header;
 use std::net::IpAddr;
@@ -28,13 +30,34 @@ pub(super) fn decodable_encodings(head: &Parts) -> Option<&str> {
 
 /// Collects parameters from the path, then the query, then a urlencoded or multipart body. A
 /// declared charset is ignored: real clients send UTF-8 whatever they declare (`http-api.md` 1.6).
-pub(super) fn parameters<'a>(
+pub(super) async fn parameters<'a>(
     head: &'a Parts,
     route: &Route,
     content_type: &str,
     body: &'a bytes::Bytes,
     files: &mut Vec<form::Part>,
-) -> Result<Form<'a>, form::Malformed> {
+) -> Result<Form<'a>, Refused> {
+    let malformed = |malformed: form::Malformed| Refused::invalid(malformed.to_string());
+    let (mut form, rest) =
+        short_parameters(head, route, content_type, body, files).map_err(malformed)?;
+    if !rest.is_empty() {
+        // Credentials may be among the parameters, so this precedes authentication. The result is
+        // flat, and no larger than the text.
+        let reservation = heap::reserve(rest.len());
+        let _reservation = reservation.ok_or_else(|| Refused::busy(heap::REQUEST_REJECTED))?;
+        Box::pin(form.add_in_slices(rest)).await.map_err(malformed)?;
+    }
+    Ok(form)
+}
+
+/// Returns a long urlencoded body instead of decoding it.
+fn short_parameters<'a>(
+    head: &'a Parts,
+    route: &Route,
+    content_type: &str,
+    body: &'a bytes::Bytes,
+    files: &mut Vec<form::Part>,
+) -> Result<(Form<'a>, &'a [u8]), form::Malformed> {
     let mut form = Form::default();
     for (name, text) in route.named(head.uri.path()) {
         let text = form::decode_path(text.as_bytes());
@@ -50,6 +73,9 @@ pub(super) fn parameters<'a>(
             true => body.len(),
             false => body.iter().rposition(|byte| !line_end(byte)).map_or(0, |last| last + 1),
         };
+        if end > form::SLICE_BYTES {
+            return Ok((form, &body[..end]));
+        }
         form.add(&body[..end])?;
     } else if let Some(boundary) = form::boundary(content_type) {
         for part in form::parts(body, boundary)? {
@@ -62,7 +88,7 @@ pub(super) fn parameters<'a>(
             form.push(part.name.into(), text.into())?;
         }
     }
-    Ok(form)
+    Ok((form, &[]))
 }
 
 /// The client's address. Forwarded addresses are only accepted from trusted proxies, each of which

@@ -1,5 +1,6 @@
 //! Services: `/v1|v2/ns/service` (`http-api.md` 3.2, 5).
 
+use super::document::Document;
 use super::input::Input;
 use super::response;
 use super::route::Version;
@@ -108,17 +109,9 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
     match api.ask(Call::Names { name, page_no, page_size }).await? {
         Answer::Found { count, services } => {
             let key = if input.version == Version::V1 { "doms" } else { "services" };
-            let mut out = b"{\"count\":".to_vec();
-            json::write_i64(&mut out, count as i64);
-            out.extend_from_slice(format!(",\"{key}\":").as_bytes());
-            out.push(b'[');
-            for (at, service) in services.iter().enumerate() {
-                out.extend_from_slice(if at > 0 { b"," } else { b"" });
-                json::write_string(&mut out, service.service());
-            }
-            out.push(b']');
-            out.push(b'}');
-            Ok(response::json_of(input.version, Bytes::from(out)))
+            let document = Document::default().text(format!(r#"{{"count":{count},"{key}":"#));
+            let document = document.array(services, |it| Some(it.service().into())).text("}");
+            document.in_format_of(input.version).into_reply(input.patience)
         }
         other => Err(super::unexpected(&other)),
     }

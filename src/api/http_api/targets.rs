@@ -5,9 +5,14 @@
 //! client may not read are left out; if nothing else remains, the request is denied.
 
 use super::input::Input;
+use super::memory::Unsent;
 use super::{Api, Outcome, Refused, identity, unexpected};
+use bytes::{Buf, Bytes};
+use futures_lite::{StreamExt, stream};
+use futures_util::FutureExt;
 use nacre_node::telemetry::health::State;
 use nacre_proto::json;
+use nacre_runtime::executor::cooperate;
 use nacre_shards::auth::resource::of_service;
 use nacre_shards::auth::{Action, Denial};
 use nacre_shards::key::{Core, ServiceKey};
@@ -15,12 +20,15 @@ use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::inspection::{Inspection, InspectionReply, TargetsOf};
 use nacre_shards::naming::host::Host;
-use nacre_transport::http1::{StatusCode, reply};
+use nacre_transport::http1::{DeadlineExtension, StatusCode, reply};
 use std::collections::BTreeMap;
 
 /// Bytes of one list: some 400,000 instances with a few labels each. A longer one is refused with
 /// the advice to query by namespace; Prometheus keeps its previous targets then.
 const LIST_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// A longer list is streamed.
+const WHOLE_BYTES_MAX: usize = 1 << 20;
 
 /// The exact value that Prometheus requires: `application/json`, and no other character set.
 const CONTENT_TYPE: &str = "application/json; charset=UTF-8";
@@ -52,7 +60,9 @@ pub(super) async fn list(api: &Api, whose: Whose, input: &Input<'_>) -> Outcome 
             TargetsOf { namespace: named("namespaceId"), service: named("serviceName") }
         }
     };
-    let (mut list, mut is_denied) = (b"[".to_vec(), false);
+    // One chunk per query, each beginning with a comma. The status depends on all of them.
+    let (mut chunks, mut bytes) = (Vec::<Bytes>::new(), 0);
+    let (mut unsent, mut is_denied) = (Unsent::default(), false);
     for core in 0..api.facts.cores {
         let mut from = Some((0, 0));
         while let Some(place) = from {
@@ -64,6 +74,7 @@ pub(super) async fn list(api: &Api, whose: Whose, input: &Input<'_>) -> Outcome 
             let InspectionReply::Targets { rows, next } = seen else {
                 return Err(unexpected(&Answer::InspectionReply(Box::new(seen))));
             };
+            let mut list = Vec::new();
             for (service, hosts) in rows {
                 match may_read(api, input, &service) {
                     true => hosts.iter().for_each(|host| write_target(&mut list, host)),
@@ -71,18 +82,32 @@ pub(super) async fn list(api: &Api, whose: Whose, input: &Input<'_>) -> Outcome 
                     false => is_denied |= !reads_in(api, input, service.namespace()),
                 }
             }
-            if list.len() > LIST_BYTES_MAX {
+            bytes += list.len();
+            chunks.extend((!list.is_empty()).then(|| list.into_boxed_slice().into()));
+            unsent.resize(bytes)?;
+            if bytes > LIST_BYTES_MAX {
                 let text = "too many instances for one response; filter by namespace or service";
                 return Err(Refused::busy(text));
             }
             from = next;
         }
     }
-    if is_denied && list.len() == 1 {
+    if is_denied && chunks.is_empty() {
         return Ok(identity::denied(Denial::Forbidden, input.path));
     }
-    list.push(b']');
-    Ok(reply::with_type(StatusCode::OK, CONTENT_TYPE, list))
+    chunks.first_mut().into_iter().for_each(|first| first.advance(1));
+    chunks.insert(0, "[".into());
+    chunks.push("]".into());
+    if bytes <= WHOLE_BYTES_MAX {
+        return Ok(reply::with_type(StatusCode::OK, CONTENT_TYPE, chunks.concat()));
+    }
+    let deadline = input.patience.cloned();
+    let chunks = stream::iter(chunks).then(move |chunk| {
+        let _ = &unsent;
+        deadline.iter().for_each(DeadlineExtension::goes_on);
+        cooperate().map(|()| Ok(chunk))
+    });
+    Ok(reply::in_pieces(StatusCode::OK, CONTENT_TYPE, chunks))
 }
 
 fn may_read(api: &Api, input: &Input<'_>, service: &ServiceKey) -> bool {
@@ -95,14 +120,12 @@ fn reads_in(api: &Api, input: &Input<'_>, namespace: &str) -> bool {
         && input.who.as_ref().is_none_or(|who| all.granted(&who.user).reads_in(namespace))
 }
 
-/// Appends a target group with one target. Instances without an address are skipped.
+/// Appends a comma and a target group with one target. Instances without an address are skipped.
 fn write_target(out: &mut Vec<u8>, host: &Host) {
     if host.ip().is_empty() {
         return;
     }
-    if out.len() > 1 {
-        out.push(b',');
-    }
+    out.push(b',');
     // Prometheus requires host:port, with brackets for IPv6.
     let target = match host.ip().contains(':') && !host.ip().starts_with('[') {
         true => format!("[{}]:{}", host.ip(), host.port()),
@@ -168,9 +191,9 @@ mod tests {
         let key = ServiceKey::new("n", "g", "s").unwrap();
         let now = Now { tick_ms: 0, unix_ms: 0 };
         let host = Host::new(&instance, &key, &mut Ids::new(Core(0)), now);
-        let mut list = b"[".to_vec();
+        let mut list = Vec::new();
         write_target(&mut list, &host);
-        list.push(b']');
+        let list = [b"[", list.get(1..).unwrap_or_default(), b"]"].concat();
         serde_json::from_slice(&list).expect("JSON")
     }
 

@@ -86,14 +86,26 @@ impl Caller<'_> {
         Ok(user?)
     }
 
-    async fn prove(&self, action: Action, resource: &Resource<'_>) -> Result<String, Denial> {
+    /// Checks the credentials alone, so that a large message is not decoded for an unknown caller.
+    pub async fn authenticate(&self) -> Result<(), Denial> {
+        let unknown = Resource::Named("");
+        let claims = self.claims().await;
+        claims.map(drop).inspect_err(|denial| self.audit(Action::Write, &unknown, Err(*denial)))
+    }
+
+    /// `None` while clients need no authentication.
+    async fn claims(&self) -> Result<Option<Rc<Claims>>, Denial> {
         let authenticator = &self.api.authenticator;
+        if !authenticator.guards(Scope::Clients) {
+            return Ok(None);
+        }
         let mut credentials = Credentials::default();
         self.metadata.iter().for_each(|(name, value)| credentials.add(name, value));
-        let claims = match authenticator.guards(Scope::Clients) {
-            true => Some(authenticator.prove(&credentials, self.peer).await?),
-            false => None,
-        };
+        authenticator.prove(&credentials, self.peer).await.map(Some)
+    }
+
+    async fn prove(&self, action: Action, resource: &Resource<'_>) -> Result<String, Denial> {
+        let (authenticator, claims) = (&self.api.authenticator, self.claims().await?);
         if let Some(claims) = &claims {
             authenticator.decide(&claims.user, action, resource)?;
             if let (Some(Grant(grant)), &Resource::Item { namespace, group, kind, name }) =

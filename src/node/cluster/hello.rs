@@ -63,7 +63,7 @@ pub struct View {
     pub is_loading: bool,
     /// The node lists the instances of its last run, whose clients may not have reconnected yet.
     pub awaits_clients: bool,
-    /// The node's memory limit in bytes; 0 if it is not known yet.
+    /// The node's memory limit in bytes, less any unusual overhead; 0 if it is not known yet.
     pub memory_limit: u64,
     pub function_mode: FunctionMode,
     /// `None` from releases before 0.2.0, and until the node has joined.

@@ -4,7 +4,8 @@ use crate::audit::{self, Request as AuditRequest, Source};
 use nacre_auth::{Authenticator, Credentials};
 use nacre_proto::payload::PayloadView;
 use nacre_proto::request::{Kind, Request};
-use nacre_shards::auth::{Action, Kind as Module, Resource};
+use nacre_runtime::heap;
+use nacre_shards::auth::{Action, Denial, Kind as Module, Resource};
 use nacre_shards::home::requests;
 use nacre_shards::message::Message;
 use std::net::IpAddr;
@@ -33,6 +34,14 @@ pub(super) fn is_durable_write(request: &Request<'_>) -> bool {
         && matches!(requests::permission(request), Some((Action::Write, _)))
 }
 
+fn may_write(kind: Kind) -> bool {
+    use Kind::{BatchInstance, ConfigPublish, ConfigRemove, Instance, Lock, PersistentInstance};
+    matches!(
+        kind,
+        Instance | BatchInstance | PersistentInstance | ConfigPublish | ConfigRemove | Lock
+    )
+}
+
 fn describe(
     authenticator: &Authenticator,
     payload: &[u8],
@@ -41,22 +50,38 @@ fn describe(
 ) -> Option<Rc<AuditRequest>> {
     let view = PayloadView::decode(payload).ok()?;
     let parsed;
-    let (request, user, denial) = match message {
+    let (kind, request, user, denial) = match message {
         Message::Call { request: Ok(Some(request)), author, .. } => {
-            (request, author.as_deref().unwrap_or_default().to_owned(), None)
+            (request.kind(), Some(request), author.as_deref().unwrap_or_default().to_owned(), None)
         }
         Message::Denied { kind, denial, .. } => {
-            parsed = Request::parse(*kind, view.body).ok()??;
+            // A large body is parsed only for a known user, and only if there is memory.
+            let is_small = view.body.len() <= heap::UNCHECKED_BYTES;
+            let bytes = if is_small { 0 } else { kind.parsed_bytes_max(view.body) };
+            let may_parse = is_small || *denial == Denial::Forbidden;
+            parsed = match may_parse.then(|| heap::reserve(bytes)).flatten() {
+                Some(_reservation) => Some(Request::parse(*kind, view.body).ok()??),
+                None => None,
+            };
             let mut credentials = Credentials::default();
             view.headers().for_each(|(name, value)| credentials.add(name, value));
-            (&parsed, authenticator.denied_user(&credentials, *denial), Some(*denial))
+            (
+                *kind,
+                parsed.as_ref(),
+                authenticator.denied_user(&credentials, *denial),
+                Some(*denial),
+            )
         }
         _ => return None,
     };
-    let (Action::Write, resource) = requests::permission(request)? else { return None };
+    let resource = match request {
+        Some(request) => requests::permission(request).filter(|it| it.0 == Action::Write)?.1,
+        None if may_write(kind) => Resource::Named(""),
+        None => return None,
+    };
     let source = Source {
         api: "grpc",
-        what: request.kind().name().to_owned(),
+        what: kind.name().to_owned(),
         peer: peer.to_canonical().to_string(),
         from: peer.to_canonical().to_string(),
         client_ip: view.client_ip.to_owned(),

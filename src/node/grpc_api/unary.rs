@@ -10,6 +10,7 @@ use nacre_auth::{Authenticator, Credentials};
 use nacre_proto::code::Code;
 use nacre_proto::payload::PayloadView;
 use nacre_proto::request::{Kind, Module as RequestModule, Request};
+use nacre_runtime::heap;
 use nacre_shards::auth::Denial;
 use nacre_shards::config::function_mode::{FunctionMode, Module};
 use nacre_shards::home::requests;
@@ -52,6 +53,15 @@ pub enum Gate<'g> {
 }
 
 impl Gate<'_> {
+    fn authenticate(self, view: &PayloadView<'_>) -> Result<(), Undecided> {
+        match self {
+            Gate::Authenticator(authenticator, now) | Gate::Consulted(authenticator, now, _) => {
+                authenticator.authenticate(view.headers(), now)
+            }
+            Gate::Denied(denial) => Err(denial.into()),
+        }
+    }
+
     fn judge(
         self,
         view: &PayloadView<'_>,
@@ -102,6 +112,9 @@ pub fn translate<'a>(
                 Code::NoHandler.number(),
                 &format!("RequestHandler Not Found: {}", module.disabled_message()),
             )),
+            None if view.body.len() > heap::UNCHECKED_BYTES => {
+                large_request(conn, stream, kind, gate, &view)
+            }
             None => request(conn, stream, kind, gate, &view),
         },
     };
@@ -116,6 +129,25 @@ fn disabled_module(mode: FunctionMode, kind: Kind) -> Option<Module> {
         RequestModule::Internal => return None,
     };
     (!mode.serves(module)).then_some(module)
+}
+
+/// Handles a request whose parsed form may be large: authenticates it first, and reserves memory.
+#[cold]
+fn large_request<'a>(
+    conn: ConnKey,
+    stream: u32,
+    kind: Kind,
+    gate: Gate<'_>,
+    view: &PayloadView<'a>,
+) -> Unary<'a> {
+    if let Err(undecided) = gate.authenticate(view) {
+        return unauthorized(conn, stream, kind, view, undecided);
+    }
+    let Some(_reservation) = heap::reserve(kind.parsed_bytes_max(view.body)) else {
+        let code = Code::OverThreshold.number();
+        return Unary::Answer(response::naming::typed_error(kind, code, heap::REQUEST_REJECTED));
+    };
+    request(conn, stream, kind, gate, view)
 }
 
 /// Handles a type that has a handler. Its body is parsed before rights are checked, as in Nacos.
@@ -137,11 +169,7 @@ fn request<'a>(
                 who = claims
                     .filter(|_| is_registration(kind) || requests::creates_subscription(request));
             }
-            Err(Undecided::Denied(denial)) => {
-                return Unary::Message(Message::Denied { conn, stream, kind, denial });
-            }
-            Err(Undecided::MustProve) => return must_prove(view),
-            Err(Undecided::MustConsult(questions)) => return Unary::MustConsult(questions),
+            Err(undecided) => return unauthorized(conn, stream, kind, view, undecided),
         }
     }
     let (app, tag) = (view.header("app"), view.header("Vipserver-Tag"));
@@ -166,10 +194,23 @@ pub fn user_message(conn: ConnKey, kind: Kind, claims: &Claims) -> Message<'_> {
     }
 }
 
-fn must_prove<'a>(view: &PayloadView<'_>) -> Unary<'a> {
-    let mut credentials = Credentials::default();
-    view.headers().for_each(|(name, value)| credentials.add(name, value));
-    Unary::MustProve(credentials.kept())
+/// The result for a request that is denied, or waits for a decision.
+fn unauthorized<'a>(
+    conn: ConnKey,
+    stream: u32,
+    kind: Kind,
+    view: &PayloadView<'_>,
+    undecided: Undecided,
+) -> Unary<'a> {
+    match undecided {
+        Undecided::Denied(denial) => Unary::Message(Message::Denied { conn, stream, kind, denial }),
+        Undecided::MustConsult(questions) => Unary::MustConsult(questions),
+        Undecided::MustProve => {
+            let mut credentials = Credentials::default();
+            view.headers().for_each(|(name, value)| credentials.add(name, value));
+            Unary::MustProve(credentials.kept())
+        }
+    }
 }
 
 #[cfg(test)]

@@ -16,6 +16,9 @@ pub async fn read(group: &Group<Replica>, question: &StateQuery, of: Rows) -> St
         }
         .map(StateReply::Row),
         StateQuery::Previous { id, .. } => previous(group, *id, of).await.map(StateReply::Row),
+        StateQuery::Recent { .. } => rows(group, &of.numbers, false)
+            .await
+            .map(|rows| StateReply::Recent { rows, rest: of.rest }),
         _ => rows(group, &of.numbers, false)
             .await
             .map(|rows| StateReply::Page { total: of.total, rows }),

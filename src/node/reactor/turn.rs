@@ -10,6 +10,7 @@ use super::locks::LockService;
 use super::parker::Parker;
 use super::replica::Durable;
 use super::report::Report;
+use super::turn_timer::TurnTimer;
 use crate::telemetry::counter::Counter;
 use nacre_runtime::channels::{CoreWaker, MeshMessage, Port};
 use nacre_runtime::engine::{Engine, EngineError, Progress};
@@ -68,8 +69,14 @@ impl Turn {
     }
 
     async fn run(mut self) {
+        let mut timer = TurnTimer::new(self.core_state.clock.precise_ns());
         while !self.has_stopped() {
             let began_ns = self.core_state.clock.precise_ns();
+            // Loading the state takes long turns, but delays no client.
+            if let Some(cpu_us) = timer.begin(began_ns).filter(|_| self.core_state.shard.started())
+            {
+                self.core_state.metrics.turn(cpu_us);
+            }
             self.core_state.read_ns = began_ns;
             self.core_state.shard.set_turn_us(began_ns / 1_000);
             let progress = self.turn();

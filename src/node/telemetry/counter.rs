@@ -91,6 +91,7 @@ entries! {
         LimitSendBytes ["limit" = "send_bytes"],
         LimitOperators ["limit" = "operators_at_a_time"],
         LimitListed ["limit" = "rows_of_a_list"],
+        LimitHistoryIndex ["limit" = "history_index"],
         LimitSearches ["limit" = "searches"],
         LimitExports ["limit" = "exports"],
         LimitImports ["limit" = "imports"],
@@ -260,6 +261,7 @@ entries! {
         Sleeps ["way" = "sleep"],
         Naps ["way" = "nap"],
     }
+    "nacre_core_long_turns", "Event loop iterations that took more than 5 ms of CPU" { LongTurns [] }
     "nacre_core_stalls", "Event loop iterations that started more than a second late" { Stalls [] }
     "nacre_http_connections_accepted", "HTTP/1 connections accepted" { HttpAccepted [] }
     "nacre_http_connections_closed", "HTTP/1 connections closed by the server, by reason" {

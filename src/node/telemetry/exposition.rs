@@ -171,6 +171,12 @@ impl Scrape {
             let core = core.to_string();
             one_counter(&mut metric, &[("core", core.as_str())], seconds(busy_us))?;
         }
+        let name = "nacre_core_longest_turn_seconds";
+        let help = "CPU time of the longest event loop iteration in the last one to two minutes";
+        let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        for (core, cpu_us) in self.metrics.longest_turn_us_by_core().enumerate() {
+            one_gauge(&mut metric, &[("core", core.to_string().as_str())], seconds(cpu_us))?;
+        }
         Ok(())
     }
 

@@ -31,6 +31,7 @@ struct Reading {
 
 /// Starts a new interval.
 pub fn reset(metrics: &Metrics, epoch: Epoch) {
+    metrics.reset_longest_turns();
     let counts = Series::all().map(|(series, _)| metrics.histogram(&[series])).collect();
     metrics.baseline.0.store(Arc::new(Reading { at_ms: epoch.elapsed_ms(), counts }));
 }

@@ -22,6 +22,9 @@ use std::sync::{Arc, OnceLock};
 /// Maximum latencies cover at least this time, and at most twice as much.
 const MAX_WINDOW_MS: u64 = 60_000;
 
+/// The CPU time that a turn should not exceed.
+const TURN_BUDGET_US: u64 = 5_000;
+
 /// A number with a single writer.
 #[derive(Debug, Default)]
 struct Cell(AtomicU64);
@@ -78,6 +81,8 @@ pub struct CoreMetrics {
     /// Connections closed, by HTTP/2 reason; the reasons are given to [`Metrics::new`].
     http2_closed: Box<[Cell]>,
     busy_us: Cell,
+    /// In the current window, and in the one before.
+    longest_turn_us: [Cell; 2],
     push_cost_us: Cell,
     push_cost_count: Cell,
     push_cost_max_us: Cell,
@@ -94,6 +99,7 @@ impl CoreMetrics {
             paths: (0..=shape.paths.len()).map(|_| OnceLock::new()).collect(),
             http2_closed: shape.http2_reasons.iter().map(|_| Cell::default()).collect(),
             busy_us: Cell::default(),
+            longest_turn_us: Default::default(),
             push_cost_us: Cell::default(),
             push_cost_count: Cell::default(),
             push_cost_max_us: Cell::default(),
@@ -161,6 +167,14 @@ impl CoreMetrics {
         self.busy_us.add(worked_us);
     }
 
+    /// Records the CPU time of a turn.
+    pub fn turn(&self, cpu_us: u64) {
+        self.longest_turn_us[0].at_least(cpu_us);
+        if cpu_us > TURN_BUDGET_US {
+            self.inc(Counter::LongTurns);
+        }
+    }
+
     /// Sets the number of connections closed for an HTTP/2 reason.
     pub fn set_http2_closed(&self, reason: usize, total: u64) {
         if let Some(cell) = self.http2_closed.get(reason) {
@@ -174,6 +188,9 @@ impl CoreMetrics {
             return;
         }
         self.window_start_ms.set(tick_ms);
+        let [current, before] = &self.longest_turn_us;
+        before.set(current.get());
+        current.set(0);
         for row in &self.kinds {
             row.max_before_us.set(row.max_us.get());
             row.max_us.set(0);
@@ -390,6 +407,18 @@ impl Metrics {
     /// The working time of each core since the start.
     pub fn busy_us_by_core(&self) -> impl Iterator<Item = u64> {
         self.cores.iter().map(|core| core.busy_us.get())
+    }
+
+    /// The longest turn of each core in the last one to two minutes.
+    pub fn longest_turn_us_by_core(&self) -> impl Iterator<Item = u64> {
+        self.cores
+            .iter()
+            .map(|core| core.longest_turn_us[0].get().max(core.longest_turn_us[1].get()))
+    }
+
+    /// Forgets the longest turns. A turn that ends at the same moment may be kept or lost.
+    pub(super) fn reset_longest_turns(&self) {
+        self.cores.iter().flat_map(|core| &core.longest_turn_us).for_each(|cell| cell.set(0));
     }
 
     /// Connections closed, by HTTP/2 reason.

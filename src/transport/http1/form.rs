@@ -4,6 +4,8 @@
 //! servlets.
 
 use bytes::Bytes;
+use memchr::{memchr, memchr2, memmem};
+use nacre_runtime::executor::cooperate;
 use std::borrow::Cow;
 use std::fmt;
 
@@ -12,6 +14,9 @@ pub const PARAMETERS_MAX: usize = 1_024;
 
 /// Parts of one multipart body; more are refused with 400.
 pub const PARTS_MAX: usize = 64;
+
+/// Bytes that are decoded in one slice: about a tenth of a millisecond.
+pub const SLICE_BYTES: usize = 64 << 10;
 
 /// Characters of a parameter's name that are repeated to the client.
 const SHOWN_CHARS_MAX: usize = 64;
@@ -94,14 +99,32 @@ impl<'a> Form<'a> {
     /// See [`Malformed`].
     pub fn add(&mut self, text: &'a [u8]) -> Result<(), Malformed> {
         for pair in text.split(|byte| *byte == b'&').filter(|pair| !pair.is_empty()) {
-            let at = pair.iter().position(|byte| *byte == b'=');
-            let (name, value) = match at {
-                Some(at) => (&pair[..at], &pair[at + 1..]),
-                None => (pair, &[][..]),
-            };
+            let (name, value) = split_at_first(b'=', pair);
             let name = decode(name).map_err(|fault| Malformed::Name(self.0.len() + 1, fault))?;
             let value = decode(value).map_err(|fault| Malformed::of(&name, fault))?;
             self.push(name, value)?;
+        }
+        Ok(())
+    }
+
+    /// Like [`Form::add`], for a text that takes too long for one turn.
+    ///
+    /// # Errors
+    /// See [`Malformed`].
+    pub async fn add_in_slices(&mut self, mut text: &'a [u8]) -> Result<(), Malformed> {
+        while !text.is_empty() {
+            cooperate().await;
+            let separators = text.iter().take(SLICE_BYTES).take_while(|byte| **byte == b'&');
+            let pair;
+            (pair, text) = split_at_first(b'&', &text[separators.count()..]);
+            if !pair.is_empty() {
+                let (name, value) = split_at_first(b'=', pair);
+                let name = decode_in_slices(name).await;
+                let name = name.map_err(|fault| Malformed::Name(self.0.len() + 1, fault))?;
+                let value = decode_in_slices(value).await;
+                let value = value.map_err(|fault| Malformed::of(&name, fault))?;
+                self.push(name, value)?;
+            }
         }
         Ok(())
     }
@@ -135,6 +158,30 @@ impl<'a> Form<'a> {
 /// A broken escape, invalid UTF-8, a NUL.
 pub fn decode(text: &[u8]) -> Result<Cow<'_, str>, Fault> {
     unescape(text, b' ')
+}
+
+async fn decode_in_slices(mut text: &[u8]) -> Result<Cow<'_, str>, Fault> {
+    if memchr2(b'%', b'+', text).is_none() {
+        return plain(text).map(Cow::Borrowed);
+    }
+    let mut bytes = Vec::with_capacity(text.len());
+    while !text.is_empty() {
+        cooperate().await;
+        // A slice does not end within an escape.
+        let end = match text.get(SLICE_BYTES - 2..SLICE_BYTES) {
+            Some(last) => memchr(b'%', last).map_or(SLICE_BYTES, |at| SLICE_BYTES - 2 + at),
+            None => text.len(),
+        };
+        unescape_into(&mut bytes, &text[..end], b' ')?;
+        text = &text[end..];
+    }
+    bytes.shrink_to_fit();
+    checked(bytes)
+}
+
+/// The text before and after the first `separator`.
+fn split_at_first(separator: u8, text: &[u8]) -> (&[u8], &[u8]) {
+    memchr(separator, text).map_or((text, &[]), |at| (&text[..at], &text[at + 1..]))
 }
 
 /// Decodes a path segment: here `+` stands for itself.
@@ -174,6 +221,11 @@ fn unescape(text: &[u8], plus: u8) -> Result<Cow<'_, str>, Fault> {
         return plain(text).map(Cow::Borrowed);
     }
     let mut bytes = Vec::with_capacity(text.len());
+    unescape_into(&mut bytes, text, plus)?;
+    checked(bytes)
+}
+
+fn unescape_into(bytes: &mut Vec<u8>, text: &[u8], plus: u8) -> Result<(), Fault> {
     let mut rest = text.iter();
     while let Some(byte) = rest.next() {
         let byte = match byte {
@@ -182,13 +234,17 @@ fn unescape(text: &[u8], plus: u8) -> Result<Cow<'_, str>, Fault> {
                 let mut digit = || rest.next().and_then(|byte| (*byte as char).to_digit(16));
                 match (digit(), digit()) {
                     (Some(high), Some(low)) => (high * 16 + low) as u8,
-                    _ => return Err(Fault { what: What::Escape, at: characters(&bytes) + 1 }),
+                    _ => return Err(Fault { what: What::Escape, at: characters(bytes) + 1 }),
                 }
             }
             other => *other,
         };
         bytes.push(byte);
     }
+    Ok(())
+}
+
+fn checked(bytes: Vec<u8>) -> Result<Cow<'static, str>, Fault> {
     match String::from_utf8(bytes) {
         Ok(text) if !text.contains('\0') => Ok(Cow::Owned(text)),
         Ok(text) => Err(fault(text.as_bytes())),
@@ -257,7 +313,7 @@ pub fn parts(body: &Bytes, boundary: &str) -> Result<Vec<Part>, Malformed> {
 }
 
 fn find(body: &[u8], what: &[u8], from: usize) -> Option<usize> {
-    body[from..].windows(what.len()).position(|window| window == what).map(|at| from + at)
+    memmem::find(&body[from..], what).map(|at| from + at)
 }
 
 /// Name and file name from a part's `Content-Disposition`. A file name may be in any encoding, or
@@ -308,6 +364,19 @@ fn attribute(text: &[u8]) -> (&[u8], Vec<u8>, &[u8]) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn slices_give_the_same_result() {
+        for (offset, tail) in (0..6).flat_map(|at| ["%E4%BD%A0+", "%4", "%ff"].map(|it| (at, it))) {
+            let (long, separators) =
+                ("x".repeat(SLICE_BYTES - offset), "&".repeat(SLICE_BYTES + 1));
+            let text = format!("a&{separators}b={long}{tail}y=&=c&{long}");
+            let (mut whole, mut sliced) = (Form::default(), Form::default());
+            let result = nacre_runtime::executor::run(sliced.add_in_slices(text.as_bytes()));
+            assert_eq!(result.unwrap(), whole.add(text.as_bytes()));
+            assert!(sliced == whole, "{offset} {tail}");
+        }
+    }
     use proptest::prelude::*;
 
     #[test]

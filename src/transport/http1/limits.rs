@@ -58,7 +58,7 @@ const USUAL_HEAD_BYTES: usize = 1_024;
 /// is counted. Enough for twenty of the longest configs, and a fifth that is for small bodies only.
 pub const BODY_BYTES_CORE_MAX: usize = 320 * 1024 * 1024;
 
-/// Minimum size of a response to be compressed: see `reply::compressed`.
+/// Minimum size of a response to be compressed: see `gzip::compressed`.
 pub const GZIP_BYTES_MIN: usize = 16 * 1024;
 
 /// Nice value of a core's helper thread: a tenth of the weight of the core's own thread.

@@ -1,15 +1,12 @@
 //! Responses: a status and a body. The length is known in advance, unless the body is streamed.
 
-use crate::http1::limits::GZIP_BYTES_MIN;
 use bytes::Bytes;
-use flate2::Compression;
-use flate2::write::GzEncoder;
-use futures_lite::Stream;
+use futures_lite::{Stream, StreamExt, stream};
 use hyper::body::{Body, Frame, SizeHint};
 use hyper::header::{self, HeaderName, HeaderValue};
 use hyper::{Response, StatusCode};
 use std::fmt;
-use std::io::{self, Write};
+use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
@@ -25,6 +22,20 @@ impl Content {
     pub fn new(bytes: impl Into<Bytes>) -> Self {
         let bytes = bytes.into();
         Self { now: (!bytes.is_empty()).then_some(bytes), later: None }
+    }
+
+    /// A body whose chunks are produced while it is sent.
+    pub fn streamed(chunks: impl Stream<Item = io::Result<Bytes>> + 'static) -> Self {
+        Self { now: None, later: Some(Box::pin(chunks)) }
+    }
+
+    pub fn is_streamed(&self) -> bool {
+        self.later.is_some()
+    }
+
+    /// The chunks of the body; one if it is complete.
+    pub fn into_stream(self) -> impl Stream<Item = io::Result<Bytes>> + Unpin {
+        stream::iter(self.now.map(Ok)).chain(stream::iter(self.later).flatten())
     }
 
     /// Drops `guard` when the complete body has been sent, compressed or abandoned.
@@ -113,7 +124,7 @@ pub fn in_pieces(
     content_type: &'static str,
     pieces: impl Stream<Item = io::Result<Bytes>> + 'static,
 ) -> Reply {
-    typed(status, content_type, Content { now: None, later: Some(Box::pin(pieces)) })
+    typed(status, content_type, Content::streamed(pieces))
 }
 
 fn typed(status: StatusCode, content_type: &'static str, body: Content) -> Reply {
@@ -125,68 +136,8 @@ fn typed(status: StatusCode, content_type: &'static str, body: Content) -> Reply
     reply
 }
 
-/// Compresses a long response if `accept-encoding` allows gzip. Short ones are not worth it: a list
-/// of ten instances is 4 KiB, and compressing it would cost more than the rest of the request.
-pub fn compressed(mut reply: Reply, accepts: Option<&str>) -> Reply {
-    let takes = |accepts: &str| {
-        accepts.split(',').any(|coding| {
-            let mut parts = coding.split(';').map(str::trim);
-            let is_gzip = parts.next().is_some_and(|name| name.eq_ignore_ascii_case("gzip"));
-            is_gzip && !parts.any(|quality| matches!(quality, "q=0" | "q=0.0" | "q=0.00"))
-        })
-    };
-    let long = reply.body().bytes().len() >= GZIP_BYTES_MIN;
-    let plain = !reply.headers().contains_key(header::CONTENT_ENCODING);
-    if !long || !plain || !accepts.is_some_and(takes) {
-        return reply;
-    }
-    let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
-    let Ok(bytes) = gzip.write_all(reply.body().bytes()).and_then(|()| gzip.finish()) else {
-        return reply;
-    };
-    *reply.body_mut() = Content::new(bytes);
-    let length = HeaderValue::from(reply.body().bytes().len());
-    let headers = reply.headers_mut();
-    headers.insert(header::CONTENT_LENGTH, length);
-    headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
-    headers.insert(header::VARY, HeaderValue::from_static("accept-encoding"));
-    reply
-}
-
 /// Adds a header with a constant value.
 pub fn and(mut reply: Reply, name: HeaderName, value: &'static str) -> Reply {
     reply.headers_mut().insert(name, HeaderValue::from_static(value));
     reply
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use flate2::read::GzDecoder;
-    use std::io::Read;
-
-    #[test]
-    fn only_long_answers_are_compressed_and_only_for_those_who_ask() {
-        let long = vec![b'x'; GZIP_BYTES_MIN];
-        for (accepts, bytes, expected) in [
-            (Some("gzip,deflate,sdch"), &long[..], true),
-            (Some("deflate, GZIP;q=0.5"), &long, true),
-            (Some("gzip;q=0, identity"), &long, false),
-            (Some("identity"), &long, false),
-            (None, &long, false),
-            (Some("gzip"), &long[1..], false),
-        ] {
-            let reply = text(StatusCode::OK, bytes.to_vec());
-            let reply = compressed(reply, accepts);
-            let coded = reply.headers().contains_key(header::CONTENT_ENCODING);
-            assert_eq!(coded, expected, "{accepts:?}");
-            let length = reply.body().bytes().len().to_string();
-            assert_eq!(reply.headers()[header::CONTENT_LENGTH], *length);
-            if expected {
-                let mut back = Vec::new();
-                GzDecoder::new(reply.body().bytes()).read_to_end(&mut back).unwrap();
-                assert_eq!(back, bytes);
-            }
-        }
-    }
 }

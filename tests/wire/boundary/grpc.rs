@@ -23,12 +23,18 @@ const ELEMENTS: usize = 70_000;
 /// Sends one message and waits for the first frame of the response. A stream that has nothing to
 /// send ends at its deadline.
 fn call(server: &Server, path: &str, message: &impl Message, what: &str) {
+    call_with(server, path, &message.encode_to_vec(), "", what);
+}
+
+/// Like [`call`], with an encoded message and an access token.
+pub fn call_with(server: &Server, path: &str, message: &[u8], token: &str, what: &str) {
     let mut peer = RawPeer::greeted(server.grpc_address(), WAIT).expect(what);
-    let block = header_block_with(path, &[("grpc-timeout", "100m")]);
+    let timeout = if token.is_empty() { "100m" } else { "2S" };
+    let block = header_block_with(path, &[("grpc-timeout", timeout), ("accesstoken", token)]);
     let mut bytes = Vec::new();
     frame::put_frame(kind::HEADERS, flag::END_HEADERS, 1, &block, &mut bytes);
-    let length = u32::try_from(message.encoded_len()).unwrap().to_be_bytes();
-    let framed = [&[0], &length[..], &message.encode_to_vec()].concat();
+    let length = u32::try_from(message.len()).unwrap().to_be_bytes();
+    let framed = [&[0], &length[..], message].concat();
     for chunk in framed.chunks(frame::FRAME_BYTES_MAX) {
         frame::put_frame(kind::DATA, 0, 1, chunk, &mut bytes);
     }
@@ -41,7 +47,7 @@ fn call(server: &Server, path: &str, message: &impl Message, what: &str) {
 }
 
 /// A message whose names and addresses are valid.
-fn valid(descriptor: &MessageDescriptor) -> DynamicMessage {
+pub fn valid(descriptor: &MessageDescriptor) -> DynamicMessage {
     let mut message = DynamicMessage::new(descriptor.clone());
     for field in descriptor.fields().filter(|field| !field.is_list() && !field.is_map()) {
         let value = match (field.kind(), field.name()) {
@@ -155,7 +161,7 @@ fn xds_resource_names_take_boundary_values() {
 }
 
 /// For each type and operation, the recorded request with the most fields.
-fn recorded() -> BTreeMap<(String, String), Value> {
+pub fn recorded() -> BTreeMap<(String, String), Value> {
     let mut largest = BTreeMap::<_, Value>::new();
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/proto/testdata/requests");
     let mut files: Vec<_> =
@@ -179,7 +185,7 @@ fn recorded() -> BTreeMap<(String, String), Value> {
 }
 
 /// The JSON pointers of all members, and of the first element of each array.
-fn pointers(value: &Value) -> Vec<String> {
+pub fn pointers(value: &Value) -> Vec<String> {
     let children: Vec<(&str, &Value)> = match value {
         Value::Object(members) => members.iter().map(|(key, it)| (key.as_str(), it)).collect(),
         Value::Array(items) => items.first().map(|first| ("0", first)).into_iter().collect(),

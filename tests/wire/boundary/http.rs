@@ -11,16 +11,16 @@ use serde_json::{Value, json};
 const QUERY_BYTES_MAX: usize = 60_000;
 
 #[derive(Debug, Clone)]
-struct Parameter {
-    name: String,
+pub struct Parameter {
+    pub name: String,
     /// `query`, `path`, `header` or `json`.
-    location: String,
-    is_number: bool,
-    is_required: bool,
-    value: String,
+    pub location: String,
+    pub is_number: bool,
+    pub is_required: bool,
+    pub value: String,
 }
 
-fn parameter(name: &str, location: &str, schema: &Value, is_required: bool) -> Parameter {
+pub fn parameter(name: &str, location: &str, schema: &Value, is_required: bool) -> Parameter {
     let is_number = schema["type"] == "integer" || schema["type"] == "number";
     let value = match name {
         "ip" | "ips" => IP,
@@ -40,7 +40,7 @@ fn parameter(name: &str, location: &str, schema: &Value, is_required: bool) -> P
     Parameter { name, location, is_number, is_required, value }
 }
 
-fn parameters(operation: &Value) -> Vec<Parameter> {
+pub fn parameters(operation: &Value) -> Vec<Parameter> {
     let text = |value: &Value| value.as_str().expect("a text").to_owned();
     let listed = operation["parameters"].as_array().expect("parameters").iter();
     let mut all: Vec<_> = listed
@@ -61,7 +61,7 @@ fn parameters(operation: &Value) -> Vec<Parameter> {
 }
 
 /// The target, header lines and body of a request.
-fn request(path: &str, parameters: &[&Parameter]) -> (String, String, String) {
+pub fn request(path: &str, parameters: &[&Parameter]) -> (String, String, String) {
     let (mut path, mut lines) = (path.to_owned(), String::new());
     let (mut query, mut json) = (Vec::new(), None);
     for Parameter { name, location, value, .. } in parameters {
@@ -94,14 +94,12 @@ fn request(path: &str, parameters: &[&Parameter]) -> (String, String, String) {
 }
 
 /// Creates what the requests name, so that handlers get past their lookups.
-fn create_objects(http: &mut RawConnection) {
+pub fn create_objects(http: &mut RawConnection, token: &str) {
+    let end = format!("content=x&ip={IP}&port=1&accessToken={token}");
     for group in [NAME, "DEFAULT_GROUP"] {
-        http.request(
-            "POST",
-            &format!("/nacos/v1/cs/configs?dataId={NAME}&group={group}&content=x"),
-        );
+        http.request("POST", &format!("/nacos/v1/cs/configs?dataId={NAME}&group={group}&{end}"));
     }
-    http.request("POST", &format!("/nacos/v1/ns/instance?serviceName={NAME}&ip={IP}&port=1"));
+    http.request("POST", &format!("/nacos/v1/ns/instance?serviceName={NAME}&{end}"));
 }
 
 fn send_all(server: &Server, values: &mut Values) -> usize {
@@ -116,7 +114,7 @@ fn send_all(server: &Server, values: &mut Values) -> usize {
         let operations = operations.as_object().expect("operations").iter();
         for (method, operation) in operations.filter(|(_, it)| it["responses"]["200"].is_object()) {
             let (method, all) = (method.to_ascii_uppercase(), parameters(operation));
-            create_objects(&mut http);
+            create_objects(&mut http, "");
             for tested in &all {
                 for value in if tested.is_number { values.numbers() } else { values.texts() } {
                     let tested = Parameter { value, ..tested.clone() };

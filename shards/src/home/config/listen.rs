@@ -32,16 +32,16 @@ impl HomeState {
             return Err(over_limit("Too many config listeners on this connection."));
         }
         let budget = self.config_tables.budget();
-        if !budget.has_watch_room(count, more) {
-            // SDKs periodically listen again to all their configs, which adds nothing.
-            let is_new = |name: &&ConfigName<'_>| {
-                self.listeners.find(conn.slot, &ConfigKey::from_valid(**name)).is_none()
-            };
-            let new = names.iter().filter(is_new).count();
-            if new > 0 {
-                budget.admit_watches(count, new)?;
-            }
+        // SDKs periodically listen again to all their configs, which adds nothing.
+        let new = names.iter().filter(|name| {
+            self.listeners.find(conn.slot, &ConfigKey::from_valid(**name)).is_none()
+        });
+        if !budget.has_watch_room(count, more)
+            && let added @ 1.. = new.clone().count()
+        {
+            budget.admit_watches(count, added)?;
         }
+        budget.admit_watches_in(new.map(|name| name.namespace))?;
         Ok(())
     }
 

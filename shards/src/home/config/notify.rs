@@ -100,6 +100,10 @@ impl PushModule for Configs {
         of_config(config)
     }
 
+    fn namespace(config: &ConfigKey) -> &str {
+        config.name().namespace
+    }
+
     fn subscription_timer(index: u32) -> Timer {
         Timer::Listener(index)
     }

@@ -7,10 +7,9 @@ use crate::durable::command::{CapacityDraft, Command, GrayDraft, NamespaceDraft}
 use crate::home::HomeState;
 use crate::home::config::notify::Listener;
 use crate::home::conns::connection::Connection;
-use crate::home::push::fuzzy::Configs;
-use crate::home::push::subscription::Subscription;
 use crate::home::turn::Turn;
 use crate::key::{Core, Owner};
+use crate::limits::INSPECTION_VISITS_MAX;
 use crate::message::CoreRequest;
 use crate::message::answer::{Answer, Refused};
 use crate::message::config::{BatchAction, BatchRequest, By, Call, ListenerFilter};
@@ -80,9 +79,9 @@ impl HomeState {
                 self.polls.leave(ticket, &self.config_tables);
                 Ok(())
             }
-            Call::Listeners { core, of } => {
+            Call::Listeners { core, of, from } => {
                 let waiter = Waiter::of_ticket(self.table.home(), ticket);
-                self.ask_core(core, CoreRequest::Listeners { waiter, of: Box::new(of) }, turn)
+                self.ask_core(core, CoreRequest::Listeners { waiter, of: Box::new(of), from }, turn)
             }
             Call::QueryClients { core, query } => {
                 let waiter = Waiter::of_ticket(self.table.home(), ticket);
@@ -179,37 +178,39 @@ impl HomeState {
         Ok(())
     }
 
-    /// The listeners on this core: connections and held polls. An address with several listeners is
-    /// contained several times. Scans the listeners of the config, or all listeners for an address.
-    pub(crate) fn listeners_of(&self, of: &ListenerFilter) -> Answer {
-        let mut found = Vec::new();
-        match of {
+    /// The listeners on this core from a position on: connections, and at the end held polls. An
+    /// address with several listeners is contained several times.
+    pub(crate) fn listeners_of(&self, of: &ListenerFilter, from: u32) -> Answer {
+        let (mut found, records) = (Vec::new(), &self.listeners.records);
+        let last = from.saturating_add(INSPECTION_VISITS_MAX as u32);
+        let ip = |conn| self.table.at(conn).map(Connection::client_ip_text).unwrap_or_default();
+        let end = match of {
             ListenerFilter::Config(key) => {
-                if let Some(config) = self.listeners.topic(key) {
-                    for index in &self.listeners.topics[config].subscribers {
-                        let listener = &self.listeners.records[*index];
-                        let connection = self.table.at(listener.conn);
-                        let ip = connection.map(Connection::client_ip_text).unwrap_or_default();
-                        found.push((ip, md5_text(&listener.client)));
-                    }
-                }
+                let config = self.listeners.topic(key).map(|at| &self.listeners.topics[at]);
+                let all = config.map_or(&[][..], |config| &config.subscribers);
+                let step = all.iter().take(last as usize).skip(from as usize);
+                let step = step.map(|index| &records[*index]);
+                found.extend(step.map(|it| (ip(it.conn), md5_text(&it.client))));
+                all.len() as u32
+            }
+            ListenerFilter::Client(wanted) => {
+                let step = (from..last.min(records.end())).filter_map(|index| records.get(index));
+                found.extend(step.filter(|it| *ip(it.conn) == **wanted).map(|it| {
+                    (group_key(&self.listeners.topics[it.topic].key), md5_text(&it.client))
+                }));
+                records.end()
+            }
+        };
+        match of {
+            _ if last < end => return Answer::Listeners { found, next: Some(last) },
+            ListenerFilter::Config(key) => {
                 self.polls.waiting_for(key, |ip, md5| found.push((ip.to_owned(), md5)));
             }
             ListenerFilter::Client(ip) => {
-                let is_theirs = |listener: &Subscription<Configs>| {
-                    let connection = self.table.at(listener.conn);
-                    connection.is_some_and(|connection| *connection.client_ip_text() == **ip)
-                };
-                for (_, listener) in self.listeners.records.iter() {
-                    if is_theirs(listener) {
-                        let key = &self.listeners.topics[listener.topic].key;
-                        found.push((group_key(key), md5_text(&listener.client)));
-                    }
-                }
                 self.polls.polled_by(ip, |key, md5| found.push((group_key(key), md5)));
             }
         }
-        Answer::Listeners { cores: self.map.cores, found }
+        Answer::Listeners { found, next: None }
     }
 }
 

@@ -10,6 +10,7 @@
 pub mod answer;
 mod receipts;
 
+use crate::budget::usage::{Amount, Ledger};
 use crate::config::entry::Entry;
 use crate::config::gray::Labels;
 use crate::config::md5::{Md5, md5_of};
@@ -94,6 +95,7 @@ pub struct Polls {
     /// Configs whose polls are being answered, in turn. May contain numbers of removed configs.
     fanning: VecDeque<u32>,
     pub(crate) receipts: Receipts,
+    pub(crate) ledger: Ledger,
 }
 
 impl Polls {
@@ -106,6 +108,7 @@ impl Polls {
             by_ticket: Index::new(hasher.clone()),
             receipts: Receipts::new(hasher),
             fanning: VecDeque::new(),
+            ledger: Ledger::default(),
         }
     }
 
@@ -142,6 +145,7 @@ impl Polls {
         let poll = self.held.insert(held);
         self.by_ticket.insert(&ticket, poll);
         for PollItem { key, md5, with_tenant } in wants {
+            self.ledger.add(key.name().namespace, Amount::watches(1));
             let config = self.awaited(key);
             let waits = &mut self.configs[config].waits;
             let place = waits.len() as u32;
@@ -193,6 +197,7 @@ impl Polls {
                 false => PollEvent::Disconnected,
             };
             self.receipts.record(tables, (&awaited.key, wait.md5), held.labels(), event);
+            self.ledger.add(awaited.key.name().namespace, Amount::watches(-1));
             awaited.waits.swap_remove(wait.place as usize);
             if let Some(moved) = awaited.waits.get(wait.place as usize) {
                 self.waits[*moved].place = wait.place;

@@ -62,6 +62,7 @@ pub trait PushModule: FuzzyModule + Payload + Sized {
     /// Numbers of the subscriptions that are withheld from their users.
     fn withheld(users: &mut ConnectionUsers) -> &mut Vec<u32>;
     fn resource(key: &Self::Name) -> Resource<'_>;
+    fn namespace(key: &Self::Name) -> &str;
     fn subscription_timer(index: u32) -> Timer;
 
     /// Without an ack for this long, a push has failed, ms.

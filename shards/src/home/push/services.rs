@@ -76,6 +76,10 @@ impl PushModule for Services {
         of_service(service)
     }
 
+    fn namespace(service: &ServiceKey) -> &str {
+        service.namespace()
+    }
+
     fn subscription_timer(index: u32) -> Timer {
         Timer::Subscription(index)
     }

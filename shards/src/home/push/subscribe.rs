@@ -37,7 +37,9 @@ impl HomeState {
             self.counters.refusals.subscriptions += 1;
             return Err(over_limit("Too many subscriptions on this connection."));
         }
-        self.config_tables.budget().admit_watches(connection.subscriptions.count as usize, 1)?;
+        let budget = self.config_tables.budget();
+        budget.admit_watches(connection.subscriptions.count as usize, 1)?;
+        budget.admit_watches_in([service.namespace()])?;
         let filter = self.filters.take(filter.clone());
         let list = &mut connection.subscriptions;
         let index = self.subscriptions.add(conn.slot, list, service, filter);

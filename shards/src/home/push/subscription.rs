@@ -1,6 +1,7 @@
 //! Subscriptions of this home core's connections, grouped by topic: clients subscribe to services
 //! and listen to configs.
 
+use crate::budget::usage::{Amount, Ledger};
 use crate::containers::index::Index;
 use crate::containers::slab::{END, Slab};
 use crate::home::push::module::PushModule;
@@ -140,6 +141,7 @@ pub struct Subscriptions<M: PushModule> {
     pub fanning: VecDeque<u32>,
     /// Replaces `ready` and `fanning` for large topics.
     pub window: Window,
+    pub ledger: Ledger,
 }
 
 impl<M: PushModule> Subscriptions<M> {
@@ -152,6 +154,7 @@ impl<M: PushModule> Subscriptions<M> {
             ready: VecDeque::new(),
             fanning: VecDeque::new(),
             window: Window::default(),
+            ledger: Ledger::default(),
         }
     }
 
@@ -212,6 +215,7 @@ impl<M: PushModule> Subscriptions<M> {
     /// Adds a subscription whose request is not answered yet, at the head of its connection's list.
     /// Returns its number.
     pub fn add(&mut self, slot: u32, list: &mut List, key: &M::Name, client: M::Client) -> u32 {
+        self.ledger.add(M::namespace(key), Amount::watches(1));
         let topic = self.topic_or_new(key);
         let subscribers = &mut self.topics[topic].subscribers;
         let index = self.records.insert(Subscription {
@@ -256,6 +260,7 @@ impl<M: PushModule> Subscriptions<M> {
         }
         list.count -= 1;
         let topic = &mut self.topics[gone.topic];
+        self.ledger.add(M::namespace(&topic.key), Amount::watches(-1));
         topic.subscribers.swap_remove(gone.place as usize);
         if let Some(moved) = topic.subscribers.get(gone.place as usize) {
             self.records[*moved].place = gone.place;

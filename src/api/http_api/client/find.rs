@@ -3,6 +3,7 @@
 use super::{unknown, within};
 use crate::http_api::route::Version;
 use crate::http_api::{Api, Refused, strange};
+use nacre_runtime::executor::for_each;
 use nacre_shards::key::{ConnKey, Core, SLOTS, ServiceKey};
 use nacre_shards::limits::{INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX};
 use nacre_shards::message::inspection::clients::{
@@ -11,7 +12,7 @@ use nacre_shards::message::inspection::clients::{
 use nacre_shards::message::inspection::{Inspection, InspectionReply};
 use nacre_shards::naming::replicated::PersistentInstance;
 use nacre_transport::http1::pause;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
@@ -215,7 +216,8 @@ async fn logged(api: &Api, address: &Address) -> Result<Vec<PublisherRow>, Refus
 /// The instances that a connection publishes: its home core has the services, their owners have the
 /// instances.
 pub async fn publications(api: &Api, conn: ConnKey) -> Result<Vec<PublisherRow>, Refused> {
-    let mut rows = Vec::new();
+    // Ordered by service, then by arrival.
+    let mut rows = BTreeMap::new();
     let mut from = Some(0);
     while let Some(place) = from {
         let look = Inspection::Published { conn, from: place };
@@ -237,14 +239,16 @@ pub async fn publications(api: &Api, conn: ConnKey) -> Result<Vec<PublisherRow>,
                 else {
                     return Err(strange());
                 };
-                rows.extend(more);
+                more.into_iter()
+                    .for_each(|row| drop(rows.insert((row.service.clone(), rows.len()), row)));
                 within(api, rows.len())?;
                 at = next;
             }
         }
     }
-    rows.sort_by(|a, b| a.service.cmp(&b.service));
-    Ok(rows)
+    let mut sorted = Vec::with_capacity(rows.len());
+    for_each(rows.into_values(), |row| sorted.push(row)).await;
+    Ok(sorted)
 }
 
 /// The services that a connection subscribes to.
@@ -267,7 +271,7 @@ pub async fn subscriptions(api: &Api, conn: ConnKey) -> Result<Vec<FollowerRow>,
 /// The ids of connections, and when they were last active, Unix ms. Blank if a connection has
 /// closed meanwhile.
 pub async fn ids(api: &Api, conns: &[ConnKey]) -> Result<HashMap<ConnKey, (String, u64)>, Refused> {
-    let mut all = HashMap::new();
+    let mut all = HashMap::with_capacity(conns.len());
     let mut by_home: HashMap<Core, Vec<ConnKey>> = HashMap::new();
     for conn in conns {
         by_home.entry(conn.home.0).or_default().push(*conn);

@@ -2,10 +2,10 @@
 
 use super::find::{self, address_text};
 use super::{Refused, within};
+use crate::http_api::document::Document;
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
-use crate::http_api::{Api, Outcome, identity, strange};
-use nacre_proto::json;
+use crate::http_api::{Api, Outcome, identity, memory, strange};
 use nacre_shards::auth::{Action, Denial, Kind, Resource};
 use nacre_shards::key::{Core, DEFAULT_GROUP, PUBLIC, ServiceKey};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
@@ -17,8 +17,9 @@ use nacre_shards::message::inspection::clients::{
 use nacre_shards::message::inspection::{Inspection, InspectionReply, Wanted};
 use nacre_shards::validate::call::key_of;
 use nacre_transport::http1::{StatusCode, reply};
+use serde::Deserialize;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The filter of `publishers` and `followers`.
 struct Narrow<'a> {
@@ -43,7 +44,7 @@ pub(super) fn key(api: &Api, input: &Input<'_>) -> Result<ServiceKey, Refused> {
     key_of(&input.name()?, api.facts.config.param_check)
 }
 
-pub async fn publishers(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
+pub async fn publishers(api: &Api, input: &Input<'_>) -> Result<Document, Refused> {
     let (key, narrow) = (key(api, input)?, Narrow::of(input)?);
     let core = api.core_query.map().owner(&key).0;
     let mut rows: Vec<PublisherRow> = Vec::new();
@@ -66,7 +67,8 @@ pub async fn publishers(api: &Api, input: &Input<'_>) -> Result<Value, Refused> 
         .collect();
     conns.dedup();
     let ids = find::ids(api, &conns).await?;
-    let row = |row: &PublisherRow| {
+    let version = input.version;
+    let encode = move |row: PublisherRow| {
         let id = match row.client {
             Client::Connection(conn) => {
                 ids.get(&conn).map(|(id, _)| id.clone()).unwrap_or_default()
@@ -74,17 +76,17 @@ pub async fn publishers(api: &Api, input: &Input<'_>) -> Result<Value, Refused> 
             Client::Beats => format!("{}:{}#true", row.ip, row.port),
             Client::Logged => format!("{}:{}#false", row.ip, row.port),
         };
-        let cluster = if input.version == Version::V3 { "clusterName" } else { "cluster" };
+        let cluster = if version == Version::V3 { "clusterName" } else { "cluster" };
         // Blank if the connection closed between the two queries.
         let here = !id.is_empty();
         here.then(
             || json!({ "clientId": id, "ip": row.ip, "port": row.port, cluster: row.cluster }),
         )
     };
-    Ok(rows.iter().filter_map(row).collect())
+    Ok(Document::default().array(rows, encode))
 }
 
-pub async fn followers(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
+pub async fn followers(api: &Api, input: &Input<'_>) -> Result<Document, Refused> {
     let (key, narrow) = (key(api, input)?, Narrow::of(input)?);
     let mut all = Vec::new();
     for core in api.core_query.cores() {
@@ -93,22 +95,25 @@ pub async fn followers(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
             let which = FollowerFilter::One(key.clone());
             let (rows, next) = look_at(api, core, which, cursor, INSPECTION_ROWS_MAX).await?;
             let wanted = rows.into_iter().filter(|row| narrow.is_it(&row.ip, row.port.into()));
-            all.extend(wanted.map(|row| match input.version {
-                Version::V3 => json!({
-                    "clientId": row.id,
-                    "appName": row.app,
-                    "agent": row.agent,
-                    "address": address_text(&row),
-                }),
-                Version::V1 | Version::V2 => {
-                    json!({ "clientId": row.id, "ip": row.ip, "port": row.port })
-                }
-            }));
+            all.extend(wanted);
             within(api, all.len())?;
             at = next;
         }
     }
-    Ok(all.into())
+    let version = input.version;
+    Ok(Document::default().array(all, move |row| {
+        Some(match version {
+            Version::V3 => json!({
+                "clientId": row.id,
+                "appName": row.app,
+                "agent": row.agent,
+                "address": address_text(&row),
+            }),
+            Version::V1 | Version::V2 => {
+                json!({ "clientId": row.id, "ip": row.ip, "port": row.port })
+            }
+        })
+    }))
 }
 
 pub(super) async fn look_at(
@@ -126,30 +131,41 @@ pub(super) async fn look_at(
 
 /// `service/names`: the listed services of one or all namespaces whose grouped name matches.
 pub async fn names(api: &Api, input: &Input<'_>) -> Outcome {
-    let found = readable_services(api, input, input.get("expr").unwrap_or_default()).await?;
-    let count: usize = found.values().map(Vec::len).sum();
-    let grouped = |keys: &Vec<ServiceKey>| -> Vec<String> {
-        keys.iter().map(|key| key.grouped().to_owned()).collect()
-    };
-    let mut found: BTreeMap<&str, Vec<String>> =
-        found.iter().map(|(namespace, keys)| (&**namespace, grouped(keys))).collect();
+    let expression = input.get("expr").unwrap_or_default();
+    let mut found = readable_services(api, input, expression, ServiceKey::grouped).await?;
     if let Some(namespace) = input.get("namespaceId") {
-        found.entry(namespace).or_default();
+        found.0.entry(namespace.to_owned()).or_default();
     }
-    let shown = json!({ "META-INF/services": found, "count": count });
-    Ok(reply::json(StatusCode::OK, shown.to_string()))
+    found.into_reply("META-INF/services", input)
 }
 
-/// The services that the user may read and that an expression matches, by namespace; those of the
-/// parameter `namespaceId`, if it is there.
+/// Names of services, by namespace.
+pub struct ServiceNames(BTreeMap<String, BTreeSet<String>>);
+
+impl ServiceNames {
+    /// An object with the names in this member, and their number in `count`.
+    pub fn into_reply(self, member: &str, input: &Input<'_>) -> Outcome {
+        let count: usize = self.0.values().map(BTreeSet::len).sum();
+        let mut document = Document::default().text(format!(r#"{{"count":{count},"{member}":{{"#));
+        for (index, (namespace, names)) in self.0.into_iter().enumerate() {
+            let key = format!("{}{}:", if index > 0 { "," } else { "" }, Value::from(namespace));
+            document = document.text(key).array(names, |name| Some(name.into()));
+        }
+        document.text("}}").into_reply(input.patience)
+    }
+}
+
+/// The services that the user may read and that an expression matches; those of the parameter
+/// `namespaceId`, if it is there. `name` selects the part of the name that is listed.
 pub async fn readable_services(
     api: &Api,
     input: &Input<'_>,
     expression: &str,
-) -> Result<BTreeMap<String, Vec<ServiceKey>>, Refused> {
+    name: fn(&ServiceKey) -> &str,
+) -> Result<ServiceNames, Refused> {
     let _walking = api.searches.enter()?;
     let namespace = input.get("namespaceId");
-    let mut found: BTreeMap<String, Vec<ServiceKey>> = BTreeMap::new();
+    let mut found = BTreeMap::<String, BTreeSet<String>>::new();
     let mut count = 0;
     for core in api.core_query.cores() {
         let mut from = Some(0);
@@ -166,7 +182,7 @@ pub async fn readable_services(
                     && may_read(api, input, (key.namespace(), key.group(), key.service()))
                 {
                     let names = found.entry(row.service.namespace().to_owned()).or_default();
-                    names.push(row.service.clone());
+                    names.insert(name(key).to_owned());
                     count += 1;
                 }
             }
@@ -174,8 +190,7 @@ pub async fn readable_services(
             from = next;
         }
     }
-    found.values_mut().for_each(|names| names.sort_unstable());
-    Ok(found)
+    Ok(ServiceNames(found))
 }
 
 /// Whether the user may read a service; a blank part stands for all.
@@ -196,6 +211,14 @@ fn matches(expression: &str, name: &str) -> bool {
         rest = &rest[at + piece.len()..];
     }
     true
+}
+
+#[derive(Deserialize)]
+struct HostStatus {
+    #[serde(default)]
+    ip: String,
+    port: i64,
+    healthy: bool,
 }
 
 /// `instance/statuses`: all instances of a service with their health, as `ip:port_true`.
@@ -226,17 +249,14 @@ pub async fn statuses(api: &Api, input: &Input<'_>) -> Outcome {
         Err(refused) if refused.reason == Reason::NotFound => bytes::Bytes::from_static(b"[]"),
         Err(refused) => return Err(refused),
     };
-    let hosts: Vec<Value> = serde_json::from_slice(&hosts).map_err(|_| strange())?;
-    let mut out = b"{\"ips\":[".to_vec();
-    for (at, host) in hosts.iter().enumerate() {
-        if at > 0 {
-            out.push(b',');
-        }
-        let ip = host["ip"].as_str().unwrap_or_default();
-        json::write_string(&mut out, &format!("{ip}:{}_{}", host["port"], host["healthy"]));
-    }
-    out.extend_from_slice(b"]}");
-    Ok(reply::json(StatusCode::OK, out))
+    let statuses = memory::parse_json(hosts.len(), move || {
+        let status = |host: HostStatus| format!("{}:{}_{}", host.ip, host.port, host.healthy);
+        let hosts: Vec<HostStatus> = serde_json::from_slice(&hosts).map_err(|_| strange())?;
+        Ok::<_, Refused>(
+            json!({ "ips": hosts.into_iter().map(status).collect::<Value>() }).to_string(),
+        )
+    });
+    Ok(reply::json(StatusCode::OK, statuses.await??))
 }
 
 #[cfg(test)]

@@ -9,14 +9,15 @@ use super::reader::Reader;
 use super::search::paging;
 use super::{Answered, Fail};
 use crate::http_api::input::Input;
-use crate::http_api::{Api, Refused, response, unexpected};
+use crate::http_api::operation::IntoOutcome;
+use crate::http_api::{Api, Refused, unexpected};
 use nacre_node::hooks::encryption;
 use nacre_node::jobs;
 use nacre_shards::auth::Kind;
 use nacre_shards::config::function_mode::Module;
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::question::{StateQuery, StateReply};
-use nacre_shards::key::ConfigKey;
+use nacre_shards::key::{ConfigKey, ServiceKey};
 use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::{Call, Case, Name};
 use nacre_shards::validate::read::serving;
@@ -30,8 +31,8 @@ const NAMES_MAX: usize = 200_000;
 /// Bytes of contents compared for one answer: about a tenth of a second.
 const CONTENTS_BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// Namespaces whose services are searched.
-const NAMESPACES_MAX: usize = 200;
+/// Matching services that are checked for permission in one turn.
+const SERVICES_PER_QUERY: i64 = 2_000;
 
 /// Characters shown of a line, and those before the hit.
 const SHOWN_CHARS: usize = 160;
@@ -67,8 +68,16 @@ pub async fn find(api: &Api, input: &Input<'_>) -> Answered {
     let tables = api.tables.clone();
     let search = Search { tables, reader, within, text, in_contents, rows_max };
     let mut found = jobs::run("search", move || search.run(from)).await?;
-    found["services"] = services.into();
-    Ok(response::result(found.to_string().as_bytes()))
+    found["servicesTruncated"] = (services.len() > rows_max).into();
+    let row = |service: &ServiceKey| {
+        json!({
+            "namespaceId": service.namespace(),
+            "groupName": service.group(),
+            "serviceName": service.service(),
+        })
+    };
+    found["services"] = services.iter().take(rows_max).map(row).collect();
+    Ok(found.into_outcome(input)?)
 }
 
 /// Where a search goes on: namespace, group and dataId. None of them has a slash.
@@ -84,44 +93,41 @@ fn position(text: &str) -> Result<Position, Refused> {
     parts.try_into().map_err(wrong)
 }
 
+/// The first readable matches: more than `rows_max` if there are that many.
 async fn services(
     api: &Api,
     (reader, within): (&Reader, Option<&str>),
     text: &str,
     rows_max: usize,
-) -> Result<Vec<Value>, Fail> {
+) -> Result<Vec<ServiceKey>, Fail> {
     let StateReply::Namespaces(all) = ask(api, StateQuery::Namespaces).await? else {
         return Ok(Vec::new());
     };
     let ids = all.into_iter().map(|(id, ..)| id);
     let ids = ids.filter(|id| within.is_none_or(|within| *within == **id));
-    let readable = ids.filter(|id| reader.reads_in(id));
     let mut found = Vec::new();
-    for namespace in readable.take(NAMESPACES_MAX) {
+    for namespace in ids.filter(|id| reader.reads_in(id)) {
         let name =
             Name { namespace: namespace.into(), group: String::new(), service: text.to_owned() };
-        let search =
-            Call::Search { name, case: Case::Insensitive, page_no: 1, page_size: rows_max as i64 };
-        let services = match api.ask(search).await? {
-            Answer::Found { services, .. } => services,
-            other => return Err(unexpected(&other).into()),
-        };
-        let may_read = services.iter().filter(|service| {
-            let name = [service.namespace(), service.group(), service.service()];
-            reader.may_read(Kind::Naming, name)
-        });
-        found.extend(may_read.map(|service| {
-            json!({
-                "namespaceId": service.namespace(),
-                "groupName": service.group(),
-                "serviceName": service.service(),
-            })
-        }));
-        if found.len() >= rows_max {
-            break;
+        for page_no in 1.. {
+            let (name, case) = (name.clone(), Case::Insensitive);
+            let search = Call::Search { name, case, page_no, page_size: SERVICES_PER_QUERY };
+            let (count, services) = match api.ask(search).await? {
+                Answer::Found { count, services } => (count, services),
+                other => return Err(unexpected(&other).into()),
+            };
+            found.extend(services.into_iter().filter(|service| {
+                let name = [service.namespace(), service.group(), service.service()];
+                reader.may_read(Kind::Naming, name)
+            }));
+            if found.len() > rows_max {
+                return Ok(found);
+            }
+            if page_no * SERVICES_PER_QUERY >= count as i64 {
+                break;
+            }
         }
     }
-    found.truncate(rows_max);
     Ok(found)
 }
 

@@ -36,6 +36,7 @@ pub fn detail(api: &Api, input: &Input<'_>) -> Answered {
             _ => Err(absent().into()),
         };
     };
+    let _reservation = shown::reserve(formal)?;
     let json = match input.version {
         Version::V3 => {
             // Not in Nacos, whose console asks for the beta of each config.
@@ -65,6 +66,7 @@ pub fn catalog(api: &Api, input: &Input<'_>) -> Answered {
 pub fn beta(api: &Api, input: &Input<'_>) -> Answered {
     let entry = entry(api, input)?;
     let beta = entry.as_ref().and_then(|entry| Some((entry.key.name(), entry.gray(BETA)?)));
+    let _reservation = beta.map(|(_, beta)| shown::reserve(&beta.variant)).transpose()?;
     if input.version == Version::V1 {
         let json = beta.map_or(Value::Null, |(name, beta)| {
             let tenant = shown::tenant(input, name.namespace);
@@ -99,6 +101,7 @@ pub fn query(api: &Api, input: &Input<'_>) -> Answered {
     let (config, gray) = found.ok_or_else(|| {
         Refused::new(Reason::NotFound, Code::ResourceNotFound, "Config gray version not found.")
     })?;
+    let _reservation = shown::reserve(&gray.variant)?;
     Ok(response::result(shown::gray(config, gray).to_string().as_bytes()))
 }
 

@@ -4,23 +4,31 @@ use super::reader::Reader;
 use super::search::{self, paged, paging};
 use super::{Answered, Fail, Parts, required, shown};
 use crate::http_api::input::Input;
+use crate::http_api::operation::IntoOutcome;
 use crate::http_api::route::Version;
 use crate::http_api::{Api, Refused, response, unexpected};
 use nacre_proto::code::Code;
+use nacre_runtime::executor::for_each;
 use nacre_shards::config::class::ConfigClass;
-use nacre_shards::config::entry::Entry;
 use nacre_shards::durable::history::Operation;
-use nacre_shards::durable::question::{HistoryRow, StateQuery, StateReply};
+use nacre_shards::durable::question::{HistoryRow, OlderRows, StateQuery, StateReply};
 use nacre_shards::key::ConfigKey;
 use nacre_shards::message::answer::{Answer, Reason};
 use nacre_shards::message::call::Call;
 use nacre_shards::validate;
+use nacre_transport::http1::header::HeaderName;
+use nacre_transport::http1::reply;
 use serde_json::Value;
 use std::collections::HashSet;
-use std::sync::Arc;
 
 /// Rows read at a time to find the change that followed an update.
 const NEWER_PAGE: usize = 500;
+
+/// Rows that one request for the latest changes reads, including those that the user may not see.
+const RECENT_ROWS_MAX: usize = 20_000;
+
+/// Marks a list that is shorter than requested although older rows exist.
+const TRUNCATED: HeaderName = HeaderName::from_static("nacre-truncated");
 
 /// v1: one page with `search=accurate`, otherwise one row.
 pub async fn v1(api: &Api, input: &Input<'_>) -> Answered {
@@ -47,7 +55,7 @@ pub async fn list(api: &Api, input: &Input<'_>) -> Answered {
 /// The latest changes of all configs of a namespace, newest first, without contents; with
 /// `opType=D` the configs that were deleted and are not there again. Nacos has no such list.
 pub async fn recent(api: &Api, input: &Input<'_>) -> Answered {
-    let namespace = search::namespace(input).into();
+    let namespace = search::namespace(input);
     let (_, size) = paging(input)?;
     let deleted = match input.get("opType").map(str::trim) {
         None => false,
@@ -57,25 +65,34 @@ pub async fn recent(api: &Api, input: &Input<'_>) -> Answered {
             return Err(Refused::invalid(text).into());
         }
     };
-    match ask(api, StateQuery::Recent { namespace, deleted, size }).await? {
-        StateReply::Page { mut rows, .. } => {
-            let reader = Reader::of(api, input);
-            rows.retain(|row| row.class().is_user() && reader.may_read_config(&row.key));
-            if deleted {
-                // A database also has rows of configs that were created again.
-                let mut seen = HashSet::new();
-                let is_there = |entry: Arc<Entry>| entry.formal.is_some();
-                rows.retain(|row| {
-                    row.gray.is_none()
-                        && !api.tables.get(row.key.name()).is_some_and(is_there)
-                        && seen.insert(row.key.clone())
-                });
+    let (reader, mut seen) = (Reader::of(api, input), HashSet::new());
+    let mut is_listed = |row: &HistoryRow| {
+        // A database also has rows of configs that were created again.
+        let exists = || api.tables.get(row.key.name()).is_some_and(|it| it.formal.is_some());
+        row.class().is_user()
+            && reader.may_read_config(&row.key)
+            && (!deleted || row.gray.is_none() && !exists() && seen.insert(row.key.clone()))
+    };
+    let (mut items, mut rest, mut read) = (Vec::new(), OlderRows::Before(u64::MAX), 0);
+    while let OlderRows::Before(before) = rest
+        && items.len() < size
+        && read < RECENT_ROWS_MAX
+    {
+        let namespace = namespace.into();
+        let size = if read == 0 { size } else { NEWER_PAGE };
+        match ask(api, StateQuery::Recent { namespace, deleted, before, size }).await? {
+            StateReply::Recent { rows, rest: older } => {
+                (rest, read) = (older, read + rows.len());
+                items.extend(rows.into_iter().filter(&mut is_listed));
             }
-            let items: Vec<Value> = rows.iter().map(|row| shown::past(input, row)).collect();
-            Ok(response::json_of(input.version, Value::Array(items).to_string().into()))
+            other => return Err(strange(&other)),
         }
-        other => Err(strange(&other)),
     }
+    let is_truncated = items.len() < size && rest != OlderRows::None;
+    let mut shown = Vec::new();
+    for_each(items.iter().take(size), |row| shown.push(shown::past(input, row))).await;
+    let reply = Value::Array(shown).into_outcome(input)?;
+    Ok(if is_truncated { reply::and(reply, TRUNCATED, "true") } else { reply })
 }
 
 /// One row with its content.

@@ -5,18 +5,19 @@ use super::search::namespace;
 use super::{Answered, Fail, Parts, required};
 use crate::http_api::console_api::nodes::{Name, Question, ask_all};
 use crate::http_api::console_api::{Followed, everywhere};
+use crate::http_api::document::Document;
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
-use crate::http_api::{Api, Refused, Reply, response, unexpected};
+use crate::http_api::{Api, Refused, memory, unexpected};
+use nacre_runtime::executor::for_each;
 use nacre_shards::auth::{Action, Kind, Resource};
-use nacre_shards::key::{ConfigKey, ConfigName, Core, PUBLIC};
+use nacre_shards::key::{ConfigKey, ConfigName, PUBLIC};
 use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::{Call as ConfigCall, ListenerFilter};
 use nacre_shards::validate;
-use nacre_transport::http1::{StatusCode, reply};
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 /// The addresses that listen to a config.
 pub async fn of_config(api: &Api, input: &Input<'_>) -> Answered {
@@ -24,7 +25,7 @@ pub async fn of_config(api: &Api, input: &Input<'_>) -> Answered {
     let name = validate::config::named(parts, &api.facts.config).map_err(Refused::from)?;
     let name = [name.namespace, name.group, name.data_id].map(str::to_owned);
     let found = gather(api, input, Listening::To(name.into())).await?;
-    Ok(status(input, "config", found))
+    status(input, "config", found)
 }
 
 /// The connections that listen to a config, and which of them have its newest content.
@@ -40,21 +41,19 @@ pub async fn delivery(api: &Api, input: &Input<'_>) -> Answered {
 pub async fn of_client(api: &Api, input: &Input<'_>) -> Answered {
     let ip = required(input, "ip", input.get("ip"))?.trim();
     let all = input.flag("all")?.unwrap_or(false);
-    let mut found = gather(api, input, Listening::Client(ip.to_owned())).await?;
-    let wanted = namespace(input);
-    // Safe without decoding: a namespace has no characters that are escaped in a group key.
-    found.retain(|key, _| all || key.rsplit('+').next() == Some(wanted));
-    // The route's right covers one namespace, but `all` returns others, too.
-    found.retain(|key, _| may_read(api, input, key));
-    if input.version != Version::V3 && wanted == PUBLIC && !all {
-        // Up to v2, the default namespace is blank in the request and in the group key.
-        let plain = |(key, md5): (String, Value)| match key.rsplit_once('+') {
-            Some((key, PUBLIC)) => (key.to_owned(), md5),
-            _ => (key, md5),
-        };
-        found = found.into_iter().map(plain).collect();
-    }
-    Ok(status(input, "ip", found))
+    let (wanted, mut found) = (namespace(input), Map::new());
+    // Up to v2, the default namespace is blank in the request and in the group key.
+    let omits_public = input.version != Version::V3 && wanted == PUBLIC && !all;
+    for_each(gather(api, input, Listening::Client(ip.to_owned())).await?, |(key, md5)| {
+        // Safe without decoding: a namespace has no characters that are escaped in a group key.
+        let Some((name, namespace)) = key.rsplit_once('+') else { return };
+        // The route's right covers one namespace, but `all` returns others, too.
+        if (all || namespace == wanted) && may_read(api, input, &key) {
+            found.insert(if omits_public { name.to_owned() } else { key }, md5);
+        }
+    })
+    .await;
+    status(input, "ip", found)
 }
 
 fn may_read(api: &Api, input: &Input<'_>, group_key: &str) -> bool {
@@ -82,11 +81,13 @@ async fn gather(api: &Api, input: &Input<'_>, of: Listening) -> Result<Map<Strin
         return Ok(own(api, &of).await?);
     }
     let said = ask_all(api, &Question::Listeners(of)).await?;
-    let maps = said.answers.into_iter().filter_map(|(_, answer)| match answer {
+    let mut maps = said.answers.into_iter().filter_map(|(_, answer)| match answer {
         Value::Object(found) => Some(found),
         _ => None,
     });
-    Ok(maps.flatten().collect())
+    let mut all = maps.next().unwrap_or_default();
+    for_each(maps.flatten(), |(name, md5)| drop(all.insert(name, md5))).await;
+    Ok(all)
 }
 
 /// The listeners on all cores of this node.
@@ -97,31 +98,31 @@ pub async fn own(api: &Api, of: &Listening) -> Result<Map<String, Value>, Refuse
         }
         Listening::Client(ip) => ListenerFilter::Client(ip.as_str().into()),
     };
-    let (mut all, mut core, mut cores) = (Map::new(), 0, 1);
-    while core < cores {
-        let call = ConfigCall::Listeners { core: Core(core), of: of.clone() };
-        match api.ask(Call::Config(call)).await? {
-            Answer::Listeners { cores: count, found } => {
-                cores = count;
-                all.extend(found.into_iter().map(|(name, md5)| (name, md5.into())));
+    let mut all = Map::new();
+    for core in api.core_query.cores() {
+        let mut position = Some(0);
+        while let Some(from) = position {
+            let call = ConfigCall::Listeners { core, of: of.clone(), from };
+            match api.ask(Call::Config(call)).await? {
+                Answer::Listeners { found, next } => {
+                    for_each(found, |(name, md5)| drop(all.insert(name, md5.into()))).await;
+                    position = next;
+                }
+                other => return Err(unexpected(&other)),
             }
-            other => return Err(unexpected(&other)),
+            memory::check_collected(all.len())?;
         }
-        core += 1;
     }
     Ok(all)
 }
 
-fn status(input: &Input<'_>, kind: &str, found: Map<String, Value>) -> Reply {
-    match input.version {
-        Version::V3 => {
-            let status = json!({ "queryType": kind, "listenersStatus": found });
-            response::result(status.to_string().as_bytes())
-        }
+fn status(input: &Input<'_>, kind: &str, found: Map<String, Value>) -> Answered {
+    let (head, is_v3) = match input.version {
+        Version::V3 => (format!(r#"{{"queryType":"{kind}","listenersStatus":"#), true),
         // Nacos' spelling.
-        Version::V1 | Version::V2 => {
-            let status = json!({ "collectStatus": 200, "lisentersGroupkeyStatus": found });
-            reply::json(StatusCode::OK, status.to_string())
-        }
-    }
+        _ => (r#"{"collectStatus":200,"lisentersGroupkeyStatus":"#.to_owned(), false),
+    };
+    let document = Document::default().text(head).value(found.into()).text("}");
+    let document = if is_v3 { document.in_envelope() } else { document };
+    Ok(document.into_reply(input.patience)?)
 }

@@ -1,6 +1,6 @@
 //! Returns a config's content, in the variant that applies to the client.
 
-use super::{Answered, Parts, absent, uncached};
+use super::{Answered, Parts, absent, shown, uncached};
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
 use crate::http_api::{Api, Reply, response};
@@ -30,6 +30,7 @@ pub fn content(api: &Api, input: &Input<'_>) -> Answered {
             reply::with_type(StatusCode::OK, kind, plain_content(&found)?)
         }
         Version::V2 | Version::V3 => {
+            let _reservation = shown::reserve(variant)?;
             let content = encryption::readable(input.get("dataId").unwrap_or_default(), variant);
             let mut data = Vec::with_capacity(content.len() + 2);
             json::write_string(&mut data, &content);
@@ -49,6 +50,7 @@ pub fn client_query(api: &Api, input: &Input<'_>) -> Answered {
     };
     let details = variant.details();
     let gray = found.gray().map(|gray| gray.rule());
+    let _reservation = shown::reserve(variant)?;
     let tag = gray.filter(|rule| rule.kind == RuleKind::Tag);
     let mut out =
         b"{\"resultCode\":200,\"errorCode\":0,\"message\":null,\"requestId\":null,".to_vec();

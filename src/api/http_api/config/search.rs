@@ -13,10 +13,13 @@
 use super::reader::Reader;
 use super::write::remove_this;
 use super::{Answered, Fail, Parts, by_many, required, shown};
+use crate::http_api::document::Document;
 use crate::http_api::input::Input;
+use crate::http_api::operation::IntoOutcome;
 use crate::http_api::route::Version;
-use crate::http_api::{Api, Refused, Reply, identity, response};
+use crate::http_api::{Api, Refused, identity, response};
 use nacre_node::jobs::{self, Deadline};
+use nacre_runtime::executor::for_each;
 use nacre_shards::auth::resource::of_config;
 use nacre_shards::auth::{Action, Denial, Kind, Resource};
 use nacre_shards::config::entry::Entry;
@@ -24,7 +27,7 @@ use nacre_shards::config::search::{Filter, FullScan, NameRanges, NameScan, Patte
 use nacre_shards::key::{ConfigKey, PUBLIC};
 use nacre_shards::validate;
 use nacre_shards::validate::read::{self, serving};
-use nacre_transport::http1::{StatusCode, pause, reply};
+use nacre_transport::http1::pause;
 use serde_json::{Value, json};
 use std::cell::Cell;
 use std::sync::Arc;
@@ -58,14 +61,15 @@ pub async fn walk(
     api: &Api,
     matches: impl Fn(&Entry) -> bool + Send + 'static,
 ) -> Result<Vec<Arc<Entry>>, Refused> {
-    Ok(walk_for(api, usize::MAX, matches).await?.found())
+    Ok(walk_for(api, usize::MAX, matches).await?.1)
 }
 
+/// The number of matches, and the `keep` ones with the lowest row ids.
 async fn walk_for(
     api: &Api,
     keep: usize,
     matches: impl Fn(&Entry) -> bool + Send + 'static,
-) -> Result<FullScan, Refused> {
+) -> Result<(usize, Vec<Arc<Entry>>), Refused> {
     serving(&api.tables)?;
     let _searching = api.searches.enter()?;
     let tables = api.tables.clone();
@@ -75,7 +79,7 @@ async fn walk_for(
             is_late.set(is_late.get() || deadline.has_passed());
             !is_late.get() && matches(entry)
         });
-        (!is_late.get()).then_some(scan)
+        (!is_late.get()).then(|| (scan.total(), scan.found()))
     };
     Ok(jobs::run_until("search", scan).await?)
 }
@@ -90,9 +94,10 @@ async fn page(
     serving(&api.tables)?;
     let Some((total, found)) = by_names(api, &filter, from, size).await? else {
         let keep = from.saturating_add(size);
-        let walk = walk_for(api, keep, move |entry| filter.matches(entry)).await?;
-        let total = walk.total();
-        return Ok((total, walk.found().into_iter().skip(from).take(size).collect()));
+        let (total, mut found) = walk_for(api, keep, move |entry| filter.matches(entry)).await?;
+        let page = found.split_off(from.min(found.len()));
+        for_each(found, drop).await;
+        return Ok((total, page));
     };
     // Configs may have been removed since the search.
     let entries = |keys: Vec<ConfigKey>| {
@@ -156,7 +161,7 @@ pub async fn list(api: &Api, input: &Input<'_>, exact: bool) -> Answered {
             json!({ "groupName": name.group, "dataId": name.data_id, "grayNames": grays })
         };
         let items = all.iter().skip(from).take(size).map(item).collect();
-        return Ok(bare_before_v3(input, paged(all.len(), number, size, items)));
+        return Ok(paged(all.len(), number, size, items).into_outcome(input)?);
     }
     let (total, page) = page(api, filter(api, input, exact)?, from, size).await?;
     let in_full = input.version != Version::V3;
@@ -165,19 +170,28 @@ pub async fn list(api: &Api, input: &Input<'_>, exact: bool) -> Answered {
         let text = "the contents of this page are too large for one response; use smaller pages";
         return Err(Refused::invalid(text).into());
     }
-    let item = |entry: &Arc<Entry>| {
-        let (name, formal) = shown::formal(entry)?;
+    let largest = if in_full { page.iter().map(bytes).max().unwrap_or(0) } else { 0 };
+    let tenant = shown::tenant(input, namespace(input)).to_owned();
+    let is_console = input.path.contains("/v3/console/");
+    let item = move |entry: Arc<Entry>| {
+        let (name, formal) = shown::formal(&entry)?;
         Some(match in_full {
-            true => shown::info(name, shown::tenant(input, name.namespace), formal, true),
+            true => shown::info(name, &tenant, formal, true),
             // Not in Nacos: the console marks configs that have gray releases.
-            false if input.path.contains("/v3/console/") => {
+            false if is_console => {
                 shown::joined(shown::basic(name, formal), json!({ "grayCount": entry.grays.len() }))
             }
             false => shown::basic(name, formal),
         })
     };
-    let items = page.iter().filter_map(item).collect();
-    Ok(bare_before_v3(input, paged(total, number, size, items)))
+    let pages = total.div_ceil(size);
+    let head = format!(
+        r#"{{"totalCount":{total},"pageNumber":{number},"pagesAvailable":{pages},"pageItems":"#
+    );
+    let document = Document::default().text(head).array(page, item).text("}");
+    // v2's searches have no envelope, either.
+    let document = if in_full { document } else { document.in_envelope() };
+    Ok(document.with_largest_item(largest).into_reply(input.patience)?)
 }
 
 /// The readable configs that have gray releases but no formal content, sorted by name: the one that
@@ -196,14 +210,6 @@ async fn with_orphaned_grays(api: &Api, input: &Input<'_>) -> Result<Vec<Arc<Ent
     let mut all = walk(api, is_listed).await?;
     all.sort_by(|one, other| one.key.cmp(&other.key));
     Ok(all)
-}
-
-/// v2's searches have no envelope, either.
-fn bare_before_v3(input: &Input<'_>, json: Value) -> Reply {
-    match input.version {
-        Version::V3 => response::result(json.to_string().as_bytes()),
-        Version::V1 | Version::V2 => reply::json(StatusCode::OK, json.to_string()),
-    }
 }
 
 /// The JSON of Nacos' `Page`.
@@ -296,15 +302,15 @@ pub async fn of_namespace(api: &Api, input: &Input<'_>) -> Answered {
     let is_listed =
         move |entry: &Entry| filter.matches(entry) && reader.may_read_config(&entry.key);
     let all = walk(api, is_listed).await?;
-    let item = |entry: &Arc<Entry>| {
-        let (name, formal) = shown::formal(entry)?;
-        Some(match input.version {
+    let (version, tenant) = (input.version, shown::tenant(input, wanted).to_owned());
+    let item = move |entry: Arc<Entry>| {
+        let (name, formal) = shown::formal(&entry)?;
+        Some(match version {
             Version::V3 => shown::basic(name, formal),
-            _ => shown::info(name, shown::tenant(input, name.namespace), formal, false),
+            _ => shown::info(name, &tenant, formal, false),
         })
     };
-    let items: Vec<Value> = all.iter().filter_map(item).collect();
-    Ok(response::json_of(input.version, Value::from(items).to_string().into()))
+    Ok(Document::default().array(all, item).in_format_of(version).into_reply(input.patience)?)
 }
 
 /// Removes configs by their row ids. If one of them is not a user's, or the user lacks the right

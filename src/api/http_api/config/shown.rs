@@ -2,7 +2,9 @@
 
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
+use crate::http_api::{Refused, memory};
 use nacre_node::hooks::encryption;
+use nacre_runtime::heap::{Reservation, UNCHECKED_BYTES};
 use nacre_shards::config::class::ConfigClass;
 use nacre_shards::config::details::Details;
 use nacre_shards::config::entry::{Entry, Gray, Variant};
@@ -15,6 +17,12 @@ use std::borrow::Cow;
 
 /// Width of Nacos' database column, whose padding appears in responses.
 const OPERATION_WIDTH: usize = 10;
+
+/// Reserves memory for a response with this content: its text, a JSON value and the encodings.
+pub fn reserve(variant: &Variant) -> Result<Reservation, Refused> {
+    let bytes = variant.escaped.len();
+    memory::reserve(if bytes > UNCHECKED_BYTES { 3 * bytes } else { 0 })
+}
 
 /// The namespace as the client sent it: up to v2, the default namespace may be blank.
 pub fn tenant<'a>(input: &Input<'_>, namespace: &'a str) -> &'a str {

@@ -4,10 +4,11 @@ use super::nodes::{self, Question, ask_all, own_address};
 use super::{Api, Refused, may_read, rows, strange};
 use crate::http_api::client::find::{self, Found};
 use crate::http_api::input::Input;
-use crate::http_api::response;
 use crate::http_api::route::Version;
+use crate::http_api::{memory, response};
 use nacre_node::telemetry::members::Standing;
 use nacre_proto::code::Code;
+use nacre_runtime::executor::{cooperate, for_each};
 use nacre_shards::auth::{Action, Kind, Resource};
 use nacre_shards::durable::naming::Mode;
 use nacre_shards::key::{ConfigKey, Core};
@@ -25,9 +26,6 @@ const PAGE_SIZE_MAX: i64 = 100;
 
 /// Queries of one request: each visits at most 2,048 connections. The response says where to go on.
 const LOOKS_MAX: usize = 64;
-
-/// Configs listed of one client.
-const LISTENED_MAX: usize = 10_000;
 
 /// Where the next page begins: a node, and a core and a connection of it.
 fn position(text: &str) -> Option<(&str, (u16, u32))> {
@@ -160,12 +158,15 @@ pub async fn one(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
         ("listens", Kind::Config, "dataId"),
     ] {
         let Some(rows) = client[list].as_array_mut() else { continue };
-        rows.retain(|row| {
+        for_each(std::mem::take(rows), |row| {
             let text = |key: &str| row[key].as_str().unwrap_or_default();
             let (namespace, group) = (text("namespaceId"), text("groupName"));
             let resource = Resource::Item { namespace, group, kind, name: text(name) };
-            may_read(api, input, &resource)
-        });
+            if may_read(api, input, &resource) {
+                rows.push(row);
+            }
+        })
+        .await;
         seen += rows.len();
     }
     let is_administrator =
@@ -185,7 +186,7 @@ pub async fn own_one(api: &Api, id: &str) -> Result<Value, Refused> {
         // Looks at everything without a connection, which costs as much as a search.
         let _walking = api.searches.enter()?;
         return match find::client(api, id, Version::V3).await {
-            Ok(found) => Ok(by_address(id, &found)),
+            Ok(found) => by_address(id, &found).await,
             Err(refused) if refused.reason == Reason::NotFound => Ok(Value::Null),
             Err(refused) => Err(refused),
         };
@@ -193,13 +194,13 @@ pub async fn own_one(api: &Api, id: &str) -> Result<Value, Refused> {
     let Some(row) = find::connection(api, id).await? else { return Ok(Value::Null) };
     let published = find::publications(api, row.conn).await?;
     let followed = find::subscriptions(api, row.conn).await?;
-    let subscribes = followed.iter().map(|row| {
+    let subscribes = encoded(followed, |row| {
         let of = &row.service;
         json!({
             "namespaceId": of.namespace(), "groupName": of.group(), "serviceName": of.service(),
         })
     });
-    Ok(json!({
+    let mut client = json!({
         "clientId": id,
         "ip": row.client_ip,
         "appName": row.app,
@@ -207,10 +208,25 @@ pub async fn own_one(api: &Api, id: &str) -> Result<Value, Refused> {
         "connectedTime": row.created_ms,
         "lastSign": row.active_ms,
         "doesNotRead": row.congested,
-        "publishes": published.iter().map(instance).collect::<Vec<Value>>(),
-        "subscribes": subscribes.collect::<Vec<Value>>(),
-        "listens": listened(api, &row).await?,
-    }))
+    });
+    client["publishes"] = encoded(published, |row| instance(&row)).await?;
+    client["subscribes"] = subscribes.await?;
+    client["listens"] = listened(api, &row).await?.into();
+    Ok(client)
+}
+
+/// A JSON array, built in slices.
+async fn encoded<T>(
+    rows: impl IntoIterator<Item = T>,
+    encode: impl Fn(T) -> Value,
+) -> Result<Value, Refused> {
+    let mut all = Vec::new();
+    for row in rows {
+        cooperate().await;
+        all.push(encode(row));
+        memory::check_collected(all.len())?;
+    }
+    Ok(all.into())
 }
 
 fn instance(row: &PublisherRow) -> Value {
@@ -222,7 +238,7 @@ fn instance(row: &PublisherRow) -> Value {
 }
 
 /// A client without a connection.
-fn by_address(id: &str, found: &Found) -> Value {
+async fn by_address(id: &str, found: &Found) -> Result<Value, Refused> {
     let of = |row: &AddressRow, instance: Option<&str>| {
         let service = &row.service;
         json!({
@@ -234,29 +250,30 @@ fn by_address(id: &str, found: &Found) -> Value {
             "clusterName": instance,
         })
     };
-    let (mut publishes, mut subscribes) = (Vec::new(), Vec::new());
-    match found {
-        Found::Logged(rows) => publishes.extend(rows.iter().map(instance)),
-        Found::Addresses(rows) => {
-            for row in rows {
-                match &row.role {
-                    Role::Publishes { cluster } => publishes.push(of(row, Some(cluster))),
-                    Role::Polls { .. } => subscribes.push(of(row, None)),
-                }
-            }
-        }
-        Found::Connection(_) => {}
-    }
     let active_ms = Some(found.active_ms()).filter(|at_ms| *at_ms > 0);
-    json!({
+    let mut client = json!({
         "clientId": id,
         "ip": id.rsplit_once(':').map_or(id, |(ip, _)| ip),
         "lastSign": active_ms,
         "doesNotRead": false,
-        "publishes": publishes,
-        "subscribes": subscribes,
+        "publishes": [],
+        "subscribes": [],
         "listens": [],
-    })
+    });
+    match found {
+        Found::Logged(rows) => client["publishes"] = encoded(rows, instance).await?,
+        Found::Addresses(rows) => {
+            let encode = |row: &AddressRow| match &row.role {
+                Role::Publishes { cluster } => of(row, Some(cluster)),
+                Role::Polls { .. } => of(row, None),
+            };
+            let polls = |row: &&AddressRow| matches!(row.role, Role::Polls { .. });
+            client["publishes"] = encoded(rows.iter().filter(|row| !polls(row)), encode).await?;
+            client["subscribes"] = encoded(rows.iter().filter(polls), encode).await?;
+        }
+        Found::Connection(_) => {}
+    }
+    Ok(client)
 }
 
 /// The configs that a connection listens to, and whether it has the newest text of each.
@@ -265,9 +282,7 @@ async fn listened(
     row: &nacre_shards::message::inspection::clients::ConnectionRow,
 ) -> Result<Vec<Value>, Refused> {
     let (mut all, mut next) = (Vec::new(), Some(None));
-    while let Some(from) = next
-        && all.len() < LISTENED_MAX
-    {
+    while let Some(from) = next {
         let look = Inspection::Listened { conn: row.conn, from };
         let InspectionReply::Listened { rows, next: more } =
             api.look(row.conn.home.0, look).await?
@@ -284,6 +299,7 @@ async fn listened(
             })
         };
         all.extend(rows.iter().map(shown));
+        memory::check_collected(all.len())?;
         next = more.map(Some);
     }
     Ok(all)

@@ -3,6 +3,7 @@
 use super::{Api, Refused, may_read};
 use crate::http_api::input::Input;
 use crate::http_api::unexpected;
+use nacre_runtime::executor::for_each;
 use nacre_shards::auth::resource::of_lock;
 use nacre_shards::durable::locks::claim::{Claim, Lock, LockKey};
 use nacre_shards::message::answer::Answer;
@@ -19,13 +20,19 @@ const WAITERS_MAX: usize = 20;
 /// One page of the locks that the caller may read.
 pub async fn page(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
     let (page_no, page_size) = input.page(PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX)?;
-    let LockReply::Keys(mut keys) = ask(api, LockCall::Search(input.text("search").into())).await?
+    let LockReply::Keys(all) = ask(api, LockCall::Search(input.text("search").into())).await?
     else {
         return Err(unavailable());
     };
-    keys.retain(|key| may_read(api, input, &of_lock(&key.name)));
-    let (total, (start, count)) = (keys.len(), Page { page_no, page_size }.range());
-    let keys: Vec<_> = keys.into_iter().skip(start).take(count).collect();
+    let (start, count) = Page { page_no, page_size }.range();
+    let (mut total, mut keys) = (0_usize, Vec::new());
+    for_each(all, |key| {
+        if may_read(api, input, &of_lock(&key.name)) {
+            keys.extend((total >= start && keys.len() < count).then_some(key));
+            total += 1;
+        }
+    })
+    .await;
     let describe = LockCall::Describe { keys: keys.clone(), waiters_max: WAITERS_MAX };
     let LockReply::Locks(locks) = ask(api, describe).await? else { return Err(unavailable()) };
     let now_ms = api.counted.1.unix_ms();

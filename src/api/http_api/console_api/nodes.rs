@@ -4,8 +4,10 @@
 use super::{Followed, own};
 use crate::http_api::client::subscribers::Search;
 use crate::http_api::config::Listening;
-use crate::http_api::{Api, Refused};
+use crate::http_api::document::Document;
+use crate::http_api::{Api, Refused, memory};
 use bytes::Bytes;
+use futures_lite::future;
 use nacre_node::telemetry::members::{Member, Standing};
 use nacre_shards::distro::{Reply, Request};
 use nacre_shards::key::Core;
@@ -66,7 +68,7 @@ pub struct NodeResponses {
 pub async fn answer(api: &Api, question: &[u8]) -> Bytes {
     let Ok(question) = serde_json::from_slice(question) else { return Bytes::new() };
     match own(api, &question).await {
-        Ok(answer) => answer.to_string().into(),
+        Ok(answer) => Document::from(answer).into_bytes().await.unwrap_or_default(),
         Err(_) => Bytes::new(),
     }
 }
@@ -83,27 +85,33 @@ pub fn own_address(api: &Api) -> String {
 /// # Errors
 /// A core of this node does not answer.
 pub async fn ask_all(api: &Api, question: &Question) -> Result<NodeResponses, Refused> {
+    let (mut responses, own) = future::zip(ask_others(api, question), own(api, question)).await;
+    responses.answers.insert(0, (own_address(api), own?));
+    Ok(responses)
+}
+
+/// Asks the other nodes concurrently.
+pub async fn ask_others(api: &Api, question: &Question) -> NodeResponses {
     let members = api.facts.members.now();
     let others = members.iter().filter(|member| member.standing != Standing::Own);
     // All questions are sent before the first answer is awaited.
     let asked: Vec<_> = others.map(|member| (member, ask(api, member, question))).collect();
-    let mut said = NodeResponses::default();
-    said.answers.push((own_address(api), own(api, question).await?));
+    let mut responses = NodeResponses::default();
     for (member, answer) in asked {
-        match answer {
-            Some(answer) => match heard(answer.await) {
-                Some(answer) => said.answers.push((member.address.clone(), answer)),
-                None => said.silent.push(member.address.clone()),
-            },
-            None => said.silent.push(member.address.clone()),
+        if let Some(answer) = answer
+            && let Some(answer) = decoded(answer.await).await
+        {
+            responses.answers.push((member.address.clone(), answer));
+        } else {
+            responses.silent.push(member.address.clone());
         }
     }
-    Ok(said)
+    responses
 }
 
 /// Asks one node; `None` if it does not answer.
 pub async fn ask_one(api: &Api, member: &Member, question: &Question) -> Option<Value> {
-    heard(ask(api, member, question)?.await)
+    decoded(ask(api, member, question)?.await).await
 }
 
 fn ask<'a>(
@@ -120,12 +128,8 @@ fn ask<'a>(
     Some(api.ask(Call::Distro { core: Core(0), request }))
 }
 
-fn heard(answer: Result<Answer, Refused>) -> Option<Value> {
-    match answer {
-        Ok(Answer::Distro(reply)) => match *reply {
-            Reply::Heard { answer } => serde_json::from_slice(&answer).ok(),
-            _ => None,
-        },
-        _ => None,
-    }
+async fn decoded(answer: Result<Answer, Refused>) -> Option<Value> {
+    let Ok(Answer::Distro(reply)) = answer else { return None };
+    let Reply::Heard { answer } = *reply else { return None };
+    memory::parse_json(answer.len(), move || serde_json::from_slice(&answer).ok()).await.ok()?
 }

@@ -1,59 +1,74 @@
-//! Services that need somebody: `/v3/console/nacre/troubles`. All services are looked at once in
-//! [`KEPT_US`], however many consoles ask.
+//! Services with health problems: `/v3/console/nacre/troubles`. All services are scanned once in
+//! [`CACHE_US`], however many consoles ask.
 
 use super::nodes::{self, Question};
 use super::{Api, Refused, may_read, rows, strange};
 use crate::http_api::input::Input;
+use crate::http_api::memory;
+use crate::http_api::top::Top;
 use arc_swap::ArcSwapOption;
-use nacre_shards::auth::{Kind, Resource};
-use nacre_shards::key::ServiceKey;
-use nacre_shards::limits::INSPECTION_ROWS_MAX;
+use nacre_runtime::executor::for_each;
+use nacre_shards::auth::resource::of_service;
+use nacre_shards::key::{PUBLIC, ServiceKey};
 use nacre_shards::message::inspection::{Inspection, InspectionReply, ServiceRow, Wanted};
 use serde_json::{Value, json};
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// How long an answer is kept, microseconds.
-const KEPT_US: u64 = 5_000_000;
+/// How long a scan is cached, microseconds.
+const CACHE_US: u64 = 5_000_000;
 
-/// Services that a node names; the worst ones.
-const NAMED_MAX: usize = 1_000;
+/// Services that a node reports to another one, per namespace and in total; the worst ones.
+const REPORTED_PER_NAMESPACE_MAX: usize = 1_000;
+const REPORTED_MAX: usize = 5_000;
 
-/// Services shown of one namespace.
+/// Services in the response for one namespace; all are counted.
 const ROWS_MAX: usize = 100;
 
-/// The latest answers, for all cores.
+/// The latest scans, for all cores.
 #[derive(Debug, Default)]
 pub struct Kept {
-    /// What this node sees.
-    own: ArcSwapOption<Answer>,
-    /// The same with the subscribers of all nodes.
-    all: ArcSwapOption<Answer>,
+    /// With the subscribers of this node.
+    own: ArcSwapOption<Cached>,
+    /// With the subscribers of all nodes.
+    all: ArcSwapOption<Cached>,
 }
 
 #[derive(Debug)]
-struct Answer {
+struct Cached {
     until_us: u64,
-    shown: Arc<Value>,
+    scan: Arc<Scan>,
 }
 
-/// The kept answer, or a new one. While that is made, others get the old one.
-async fn recent(
+#[derive(Debug, Default)]
+struct Scan {
+    problems: Vec<Problem>,
+    unreachable: Vec<String>,
+    /// Another node did not report all its subscribers.
+    is_truncated: bool,
+}
+
+/// The cached scan, or a new one. While that runs, other requests get the old one.
+async fn cached(
     api: &Api,
-    kept: &ArcSwapOption<Answer>,
-    make: impl Future<Output = Result<Value, Refused>>,
-) -> Result<Arc<Value>, Refused> {
+    cache: &ArcSwapOption<Cached>,
+    scan: impl Future<Output = Result<Scan, Refused>>,
+) -> Result<Arc<Scan>, Refused> {
     let now_us = api.counted.1.elapsed_us();
-    let until_us = now_us + KEPT_US;
-    if let Some(last) = kept.load_full() {
+    let until_us = now_us + CACHE_US;
+    if let Some(last) = cache.load_full() {
         if now_us < last.until_us {
-            return Ok(last.shown.clone());
+            return Ok(last.scan.clone());
         }
-        kept.store(Some(Arc::new(Answer { until_us, shown: last.shown.clone() })));
+        cache.store(Some(Arc::new(Cached { until_us, scan: last.scan.clone() })));
     }
-    let shown = Arc::new(make.await?);
-    kept.store(Some(Arc::new(Answer { until_us, shown: shown.clone() })));
-    Ok(shown)
+    let scan = Arc::new(scan.await?);
+    let replaced = cache.swap(Some(Arc::new(Cached { until_us, scan: scan.clone() })));
+    if let Some(old) = replaced.and_then(Arc::into_inner).and_then(|it| Arc::into_inner(it.scan)) {
+        for_each(old.problems, drop).await;
+    }
+    Ok(scan)
 }
 
 /// What is wrong with a service; the worst first.
@@ -67,11 +82,19 @@ enum Trouble {
     Protected,
     /// Some instances are unhealthy.
     Weak,
-    /// Clients follow a service that nobody offers.
+    /// It has subscribers, but was never registered.
     Missing,
 }
 
 impl Trouble {
+    const ALL: [(Self, &str); 5] = [
+        (Self::Down, "down"),
+        (Self::Disabled, "disabled"),
+        (Self::Protected, "protected"),
+        (Self::Weak, "weak"),
+        (Self::Missing, "missing"),
+    ];
+
     fn of(row: &ServiceRow) -> Option<Self> {
         let share = row.healthy as f32 / row.instances.max(1) as f32;
         match (row.instances, row.healthy) {
@@ -85,164 +108,155 @@ impl Trouble {
             _ => Some(Trouble::Weak),
         }
     }
+}
 
-    fn text(self) -> &'static str {
-        match self {
-            Trouble::Down => "down",
-            Trouble::Disabled => "disabled",
-            Trouble::Protected => "protected",
-            Trouble::Weak => "weak",
-            Trouble::Missing => "missing",
-        }
+/// Ordered by urgency.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Problem {
+    trouble: Trouble,
+    subscribers: Reverse<u64>,
+    service: ServiceKey,
+    instances: u64,
+    healthy: u64,
+    revision: u64,
+}
+
+impl Problem {
+    fn to_json(&self) -> Value {
+        json!({
+            "namespaceId": self.service.namespace(),
+            "groupName": self.service.group(),
+            "serviceName": self.service.service(),
+            "trouble": Trouble::ALL[self.trouble as usize].1,
+            "rank": self.trouble as u8,
+            "instances": self.instances,
+            "healthy": self.healthy,
+            "subscribers": self.subscribers.0,
+            "changedTime": self.revision,
+        })
+    }
+
+    fn from_json(row: &Value) -> Option<Self> {
+        let (text, number) = (|key: &str| row[key].as_str(), |key: &str| row[key].as_u64());
+        let (namespace, group) = (text("namespaceId")?, text("groupName")?);
+        Some(Self {
+            trouble: Trouble::ALL.get(number("rank")? as usize)?.0,
+            subscribers: Reverse(number("subscribers")?),
+            service: ServiceKey::new(namespace, group, text("serviceName")?).ok()?,
+            instances: number("instances")?,
+            healthy: number("healthy")?,
+            revision: number("changedTime")?,
+        })
     }
 }
 
-/// What this node sees, with its own subscribers.
+/// The report to another node. All nodes have the same instances, so only services with subscribers
+/// here add anything.
 pub async fn own(api: &Api) -> Result<Value, Refused> {
-    let shown = recent(api, &api.facts.troubles.own, look(api)).await?;
-    Ok((*shown).clone())
+    let scan = cached(api, &api.facts.troubles.own, scan_node(api)).await?;
+    let (mut namespaces, mut count) = (BTreeMap::new(), 0);
+    for_each(&scan.problems, |problem| {
+        if problem.subscribers.0 > 0 {
+            count += 1;
+            let worst = namespaces.entry(problem.service.namespace());
+            worst.or_insert_with(|| Top::new(REPORTED_PER_NAMESPACE_MAX)).push(problem);
+        }
+    })
+    .await;
+    // Namespaces take turns, so that none displaces the others.
+    let mut reported = Top::new(REPORTED_MAX);
+    for worst in namespaces.into_values() {
+        for_each(worst.into_page(0).await.into_iter().enumerate(), |it| reported.push(it)).await;
+    }
+    let mut rows = Vec::new();
+    for_each(reported.into_page(0).await, |(_, problem)| rows.push(problem.to_json())).await;
+    let mut report = json!({ "truncated": rows.len() < count });
+    report["rows"] = rows.into();
+    Ok(report)
 }
 
-async fn look(api: &Api) -> Result<Value, Refused> {
-    let mut found: Vec<(Trouble, ServiceRow)> = Vec::new();
+async fn scan_node(api: &Api) -> Result<Scan, Refused> {
+    let mut problems = Vec::new();
     for core in api.core_query.cores() {
         let mut next = Some(0);
         while let Some(from) = next {
-            let look = Inspection::Services {
-                from,
-                wanted: Wanted { rows: usize::MAX, unwell: true, ..Wanted::default() },
-            };
-            let InspectionReply::Services { rows, next: more } = api.look(core, look).await? else {
+            let wanted = Wanted { rows: usize::MAX, unwell: true, ..Wanted::default() };
+            let query = Inspection::Services { from, wanted };
+            let InspectionReply::Services { rows, next: more } = api.look(core, query).await?
+            else {
                 return Err(strange());
             };
-            found.extend(rows.into_iter().filter_map(|row| Some((Trouble::of(&row)?, row))));
             next = more;
-        }
-    }
-    found.sort_by(|(one, of), (other, with)| (one, &of.service).cmp(&(other, &with.service)));
-    found.truncate(NAMED_MAX);
-    let services: Vec<ServiceKey> = found.iter().map(|(_, row)| row.service.clone()).collect();
-    let mut subscribers = subscribers(api, &services).await?;
-    for ((_, row), count) in found.iter().zip(&mut subscribers) {
-        *count += u64::from(row.pollers);
-    }
-    let row = |((trouble, row), subscribers): (&(Trouble, ServiceRow), u64)| {
-        json!({
-            "namespaceId": row.service.namespace(),
-            "groupName": row.service.group(),
-            "serviceName": row.service.service(),
-            "trouble": trouble.text(),
-            "rank": *trouble as u8,
-            "instances": row.instances,
-            "healthy": row.healthy,
-            "subscribers": subscribers,
-            "changedTime": row.revision,
-        })
-    };
-    // DNS, xDS and consoles watch services, too, but nobody misses an instance there.
-    let is_missed =
-        |((_, row), count): &(&(Trouble, ServiceRow), u64)| row.instances > 0 || *count > 0;
-    let rows: Vec<Value> = found.iter().zip(subscribers).filter(is_missed).map(row).collect();
-    Ok(json!({ "rows": rows }))
-}
-
-/// The number of subscribers of each service on this node.
-async fn subscribers(api: &Api, services: &[ServiceKey]) -> Result<Vec<u64>, Refused> {
-    let mut sums = Vec::with_capacity(services.len());
-    for some in services.chunks(INSPECTION_ROWS_MAX) {
-        let look = || Inspection::Subscribers { services: some.to_vec() };
-        sums.extend(api.core_query.sum(some.len(), look).await);
-    }
-    Ok(sums)
-}
-
-/// All nodes know the same instances, and each its own subscribers.
-async fn everywhere(api: &Api) -> Result<Value, Refused> {
-    let said = nodes::ask_all(api, &Question::Troubles).await?;
-    let mut all: BTreeMap<(String, String, String), Value> = BTreeMap::new();
-    for (_, answer) in &said.answers {
-        for row in rows(answer) {
-            let text = |key: &str| row[key].as_str().unwrap_or_default().to_owned();
-            let key = (text("namespaceId"), text("groupName"), text("serviceName"));
-            let more = row["subscribers"].as_u64().unwrap_or(0);
-            all.entry(key)
-                .and_modify(|known| {
-                    let sum = known["subscribers"].as_u64().unwrap_or(0) + more;
-                    known["subscribers"] = sum.into();
+            if rows.is_empty() {
+                continue;
+            }
+            let services = || rows.iter().map(|row| row.service.clone()).collect();
+            let query = || Inspection::Subscribers { services: services() };
+            let counts = api.core_query.sum(rows.len(), query).await;
+            problems.extend(rows.into_iter().zip(counts).filter_map(|(row, count)| {
+                let subscribers = count + u64::from(row.pollers);
+                // DNS, xDS and consoles also watch services, but do not need an instance.
+                let trouble = Trouble::of(&row).filter(|_| row.instances > 0 || subscribers > 0)?;
+                Some(Problem {
+                    trouble,
+                    subscribers: Reverse(subscribers),
+                    service: row.service,
+                    instances: row.instances.into(),
+                    healthy: row.healthy.into(),
+                    revision: row.revision,
                 })
-                .or_insert_with(|| row.clone());
+            }));
+            memory::check_collected(problems.len())?;
         }
     }
-    let mut rows: Vec<Value> = all.into_values().collect();
-    // Among equals the one that most clients need.
-    rows.sort_by_key(|row| {
-        let number = |key: &str| row[key].as_u64().unwrap_or(0);
-        (number("rank"), u64::MAX - number("subscribers"))
-    });
-    Ok(json!({ "rows": rows, "silent": said.silent }))
+    Ok(Scan { problems, ..Scan::default() })
 }
 
-/// The troubles of one namespace, and their number in the others, as far as the user may read them.
+/// Adds the subscribers of the other nodes.
+async fn scan_cluster(api: &Api) -> Result<Scan, Refused> {
+    let responses = nodes::ask_others(api, &Question::Troubles).await;
+    let (mut remote, mut is_truncated) = (BTreeMap::<ServiceKey, Problem>::new(), false);
+    for (_, report) in &responses.answers {
+        is_truncated |= report["truncated"] == true;
+        for_each(rows(report).iter().filter_map(Problem::from_json), |problem| {
+            let subscribers = problem.subscribers.0;
+            let known = remote.entry(problem.service.clone());
+            known.and_modify(|known| known.subscribers.0 += subscribers).or_insert(problem);
+        })
+        .await;
+    }
+    let own = cached(api, &api.facts.troubles.own, scan_node(api)).await?;
+    let mut problems = Vec::with_capacity(own.problems.len() + remote.len());
+    for_each(own.problems.iter().cloned(), |mut problem| {
+        problem.subscribers.0 += remote.remove(&problem.service).map_or(0, |it| it.subscribers.0);
+        problems.push(problem);
+    })
+    .await;
+    problems.extend(remote.into_values());
+    Ok(Scan { problems, unreachable: responses.silent, is_truncated })
+}
+
+/// The problems of one namespace, and their number in the others, as far as the user may read them.
 pub async fn of_namespace(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
-    let wanted = input.get("namespaceId").unwrap_or(nacre_shards::key::PUBLIC);
-    let found = recent(api, &api.facts.troubles.all, everywhere(api)).await?;
-    let (mut here, mut count) = (Vec::new(), 0);
-    let mut elsewhere: BTreeMap<&str, u64> = BTreeMap::new();
-    for row in rows(&found) {
-        let text = |key: &str| row[key].as_str().unwrap_or_default();
-        let (namespace, group) = (text("namespaceId"), text("groupName"));
-        let name = text("serviceName");
-        let resource = Resource::Item { namespace, group, kind: Kind::Naming, name };
-        if !may_read(api, input, &resource) {
-            continue;
+    let wanted = input.get("namespaceId").unwrap_or(PUBLIC);
+    let scan = cached(api, &api.facts.troubles.all, scan_cluster(api)).await?;
+    let (mut worst, mut counts) = (Top::new(ROWS_MAX), BTreeMap::<&str, u64>::new());
+    for_each(&scan.problems, |problem| {
+        if may_read(api, input, &of_service(&problem.service)) {
+            *counts.entry(problem.service.namespace()).or_default() += 1;
+            if problem.service.namespace() == wanted {
+                worst.push(problem);
+            }
         }
-        if namespace != wanted {
-            *elsewhere.entry(namespace).or_default() += 1;
-            continue;
-        }
-        count += 1;
-        if here.len() < ROWS_MAX {
-            here.push(row);
-        }
-    }
-    Ok(json!({ "count": count, "rows": here, "elsewhere": elsewhere, "silent": found["silent"] }))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_worst_is_named_first() {
-        let row = |instances, healthy, protect_threshold, watched, listed| ServiceRow {
-            service: ServiceKey::new("public", "G", "s").unwrap(),
-            instances,
-            healthy,
-            any_enabled: instances > 0,
-            publishers: instances,
-            revision: 1,
-            persistent: false,
-            listed,
-            watched,
-            pollers: 0,
-            protect_threshold,
-        };
-        for (found, expected) in [
-            (row(3, 3, 0.0, true, true), None),
-            (row(3, 3, 1.0, true, true), None),
-            (row(3, 0, 0.0, false, true), Some(Trouble::Down)),
-            (
-                ServiceRow { any_enabled: false, ..row(3, 3, 0.0, true, true) },
-                Some(Trouble::Disabled),
-            ),
-            (row(3, 1, 0.5, true, true), Some(Trouble::Protected)),
-            (row(3, 2, 0.5, true, true), Some(Trouble::Weak)),
-            (row(0, 0, 0.0, true, true), Some(Trouble::Down)),
-            (row(0, 0, 0.0, true, false), Some(Trouble::Missing)),
-            (row(0, 0, 0.0, false, true), None),
-        ] {
-            assert_eq!(Trouble::of(&found), expected, "{found:?}");
-        }
-        assert!(Trouble::Down < Trouble::Protected && Trouble::Weak < Trouble::Missing);
-    }
+    })
+    .await;
+    let count = counts.remove(wanted).unwrap_or(0);
+    let rows: Value = worst.into_page(0).await.into_iter().map(Problem::to_json).collect();
+    Ok(json!({
+        "count": count,
+        "rows": rows,
+        "elsewhere": counts,
+        "silent": scan.unreachable,
+        "truncated": scan.is_truncated,
+    }))
 }

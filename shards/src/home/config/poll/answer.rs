@@ -62,7 +62,9 @@ impl HomeState {
             self.counters.configs.polls_refused += 1;
             return Err(Refused::busy("Too many concurrent long polls, please try again later."));
         }
-        self.config_tables.budget().admit_watches(count, count)?;
+        let budget = self.config_tables.budget();
+        budget.admit_watches(count, count)?;
+        budget.admit_watches_in(poll.wants.iter().map(|want| want.key.name().namespace))?;
         self.count_poll(&poll, PollEvent::Held, turn.lived_ms);
         let deadline = turn.lived_ms + u64::from(hold_ms);
         let poll = self.polls.keep(ticket, poll, deadline);

@@ -242,8 +242,8 @@ fn polls_are_listeners_to_who_asks() {
     let conn = centre.client_with(3, "192.0.2.3", &[]);
     centre.listen(conn, "a", "\"\"", MD5_OF_ONE);
     let found =
-        |centre: &ConfigFixture, of: ListenerFilter| match centre.bench.home.listeners_of(&of) {
-            Answer::Listeners { cores: 2, mut found } => {
+        |centre: &ConfigFixture, of: ListenerFilter| match centre.bench.home.listeners_of(&of, 0) {
+            Answer::Listeners { mut found, next: None } => {
                 found.sort();
                 found
             }

@@ -53,7 +53,7 @@ function NameResults({ text }: { text: string }) {
               { header: common.group, cell: (hit) => hit.group },
             ]}
           />
-          {found.next && <p class="search-progress">{t.truncated}</p>}
+          {(found.next || found.servicesTruncated) && <p class="search-progress">{t.truncated}</p>}
         </>
       )}
     </Async>

@@ -15,6 +15,7 @@ export interface ConfigMatch {
 export interface Found {
   configs: ConfigMatch[];
   services?: { namespaceId: string; groupName: string; serviceName: string }[];
+  servicesTruncated?: boolean;
   next?: string | null;
   searched: number;
   total: number;

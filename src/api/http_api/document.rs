@@ -1,0 +1,212 @@
+//! JSON responses whose size grows with the data. They are encoded one chunk at a time, while they
+//! are sent.
+
+use super::memory::Unsent;
+use super::route::Version;
+use super::{Outcome, Refused};
+use bytes::Bytes;
+use futures_lite::{StreamExt, stream};
+use nacre_proto::json;
+use nacre_runtime::executor::cooperate;
+use nacre_transport::http1::{DeadlineExtension, StatusCode, limits, reply};
+use serde_json::Value;
+use std::collections::VecDeque;
+
+/// The size at which a chunk ends: a few tenths of a millisecond of work. A response of one chunk
+/// has a `Content-Length`.
+const CHUNK_BYTES: usize = 32 << 10;
+
+/// What the connection and the compressor buffer for a client that does not read.
+const BUFFERED_BYTES: usize = 2 * limits::HEAD_BYTES_MAX;
+
+/// The typical memory of one element of a list of JSON values.
+const VALUE_BYTES: usize = 640;
+
+/// Encodes one element of an array and returns true, or returns false at the end.
+type NextItem = Box<dyn FnMut(&mut Vec<u8>) -> bool>;
+
+enum Part {
+    Text(Bytes),
+    Value(Value),
+    /// The remaining elements of an array, and whether one was written.
+    Items(NextItem, bool),
+    /// The remaining members of an object, and whether one was written.
+    Members(serde_json::map::IntoIter, bool),
+}
+
+/// A sequence of parts that form one JSON text.
+#[derive(Default)]
+pub(super) struct Document {
+    parts: VecDeque<Part>,
+    /// The estimated memory of the parts.
+    held_bytes: usize,
+}
+
+impl Document {
+    /// Appends JSON text as it is.
+    pub fn text(mut self, text: impl Into<Bytes>) -> Self {
+        let text = text.into();
+        self.held_bytes += text.len();
+        self.parts.push_back(Part::Text(text));
+        self
+    }
+
+    pub fn value(mut self, value: Value) -> Self {
+        self.parts.push_back(Part::Value(value));
+        self
+    }
+
+    /// Appends an array. `encode` is called for each element when its chunk is due.
+    pub fn array<T>(
+        mut self,
+        items: impl IntoIterator<Item = T, IntoIter: 'static>,
+        mut encode: impl FnMut(T) -> Option<Value> + 'static,
+    ) -> Self {
+        let mut items = items.into_iter();
+        // An element's strings take a few times its own size.
+        self.held_bytes += items.size_hint().0 * size_of::<T>() * 3;
+        let next = move |out: &mut Vec<u8>| {
+            items.find_map(&mut encode).map(|item| write_value(out, &item)).is_some()
+        };
+        self.parts.extend([Part::Text("[".into()), Part::Items(Box::new(next), false)]);
+        self
+    }
+
+    /// Accounts for elements of up to this size, which are larger than a chunk.
+    pub fn with_largest_item(mut self, bytes: usize) -> Self {
+        // The value, its encoding, and the previous one that is being sent.
+        self.held_bytes += 3 * bytes;
+        self
+    }
+
+    /// Wraps the document in a successful `Result`.
+    pub fn in_envelope(mut self) -> Self {
+        self.parts.push_front(Part::Text(r#"{"code":0,"message":"success","data":"#.into()));
+        self.text("}")
+    }
+
+    /// Without an envelope in v1, with one later.
+    pub fn in_format_of(self, version: Version) -> Self {
+        if version == Version::V1 { self } else { self.in_envelope() }
+    }
+
+    /// The response. Each chunk that the client reads restarts its `deadline`.
+    ///
+    /// # Errors
+    /// 503: there is no memory to keep the document until it is read.
+    pub fn into_reply(mut self, deadline: Option<&DeadlineExtension>) -> Outcome {
+        let mut unsent = Unsent::default();
+        unsent.resize(self.held_bytes)?;
+        let first = self.next_chunk();
+        if self.parts.is_empty() {
+            return Ok(reply::json(StatusCode::OK, first));
+        }
+        unsent.resize(self.held_bytes + BUFFERED_BYTES)?;
+        let state = (self, unsent, deadline.cloned());
+        let rest = stream::unfold(state, |(mut document, unsent, deadline)| async {
+            deadline.iter().for_each(DeadlineExtension::goes_on);
+            cooperate().await;
+            let chunk = (!document.parts.is_empty()).then(|| document.next_chunk())?;
+            Some((chunk, (document, unsent, deadline)))
+        });
+        let chunks = stream::once(first).chain(rest).map(Ok);
+        Ok(reply::in_pieces(StatusCode::OK, "application/json", chunks))
+    }
+
+    /// The whole text, encoded in slices.
+    ///
+    /// # Errors
+    /// 503: there is no memory for it.
+    pub async fn into_bytes(mut self) -> Result<Bytes, Refused> {
+        let (mut out, mut unsent) = (Vec::new(), Unsent::default());
+        while !self.parts.is_empty() {
+            cooperate().await;
+            let chunk = self.next_chunk();
+            unsent.resize(out.len() + chunk.len())?;
+            out.extend_from_slice(&chunk);
+        }
+        Ok(out.into())
+    }
+
+    fn next_chunk(&mut self) -> Bytes {
+        let mut out = Vec::new();
+        while out.len() < CHUNK_BYTES
+            && let Some(part) = self.parts.pop_front()
+        {
+            self.write(part, &mut out);
+        }
+        out.into()
+    }
+
+    /// Writes the beginning of a part, and puts its rest back.
+    fn write(&mut self, part: Part, out: &mut Vec<u8>) {
+        match part {
+            Part::Text(text) => out.extend_from_slice(&text),
+            Part::Value(Value::Array(items)) => {
+                self.held_bytes += items.len() * VALUE_BYTES;
+                let mut items = items.into_iter();
+                let next =
+                    move |out: &mut _| items.next().map(|it| write_value(out, &it)).is_some();
+                out.push(b'[');
+                self.parts.push_front(Part::Items(Box::new(next), false));
+            }
+            Part::Value(Value::Object(members)) => {
+                out.push(b'{');
+                self.parts.push_front(Part::Members(members.into_iter(), false));
+            }
+            Part::Value(scalar) => write_value(out, &scalar),
+            Part::Items(mut next, has_previous) => {
+                let end = out.len();
+                out.extend(has_previous.then_some(b','));
+                if next(out) {
+                    self.parts.push_front(Part::Items(next, true));
+                } else {
+                    out.truncate(end);
+                    out.push(b']');
+                }
+            }
+            Part::Members(mut members, has_previous) => {
+                let Some((name, value)) = members.next() else { return out.push(b'}') };
+                out.extend(has_previous.then_some(b','));
+                json::write_string(out, &name);
+                out.push(b':');
+                self.parts.push_front(Part::Members(members, true));
+                self.parts.push_front(Part::Value(value));
+            }
+        }
+    }
+}
+
+impl From<Value> for Document {
+    fn from(value: Value) -> Self {
+        Self::default().value(value)
+    }
+}
+
+fn write_value(out: &mut Vec<u8>, value: &Value) {
+    serde_json::to_writer(out, value).expect("a JSON value can be written to memory");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use nacre_runtime::executor::run;
+    use serde_json::json;
+
+    #[test]
+    fn chunks_form_the_same_text_as_one_encoding() {
+        let odd = |number: u32| (number % 2 == 1).then(|| json!({ "number": number }));
+        let value = json!({"a": [], "b": {}, "c\n": {"d": [1, [null]], "e": vec!["x"; 50_000]}});
+        let document = Document::default().text("[").value(value.clone()).text(",");
+        let document = document.array(0..20_001, odd).text(",").array(0..1, odd).text("]");
+        let expected = json!([value, (0..20_001).filter_map(odd).collect::<Value>(), []]);
+        assert!(run(document.into_bytes()).unwrap().unwrap() == expected.to_string());
+    }
+
+    #[test]
+    fn only_a_long_response_is_streamed() {
+        let reply = |items| Document::from(json!(vec![1; items])).into_reply(None).unwrap();
+        assert_eq!(reply(2).body().bytes(), b"[1,1]");
+        assert!(reply(CHUNK_BYTES).body().is_streamed());
+    }
+}

@@ -1,0 +1,54 @@
+//! Measures the CPU time of a core's turns, including the tasks that run between them.
+
+use nacre_runtime::clock::thread_cpu_us;
+
+/// Reading the CPU clock is a system call, so it happens at most this often. A measurement may
+/// therefore include this much of the preceding turns.
+const SAMPLE_INTERVAL_NS: u64 = 1_000_000;
+
+#[derive(Debug)]
+pub(super) struct TurnTimer {
+    began_ns: u64,
+    sampled_ns: u64,
+    cpu_us: u64,
+}
+
+impl TurnTimer {
+    /// Must be called on the core's thread.
+    pub fn new(now_ns: u64) -> Self {
+        Self { began_ns: now_ns, sampled_ns: now_ns, cpu_us: thread_cpu_us() }
+    }
+
+    /// Starts a turn. Returns the microseconds of the previous one, unless it was short.
+    #[inline]
+    pub fn begin(&mut self, now_ns: u64) -> Option<u64> {
+        let wall_ns = now_ns - std::mem::replace(&mut self.began_ns, now_ns);
+        if now_ns - self.sampled_ns < SAMPLE_INTERVAL_NS {
+            return None;
+        }
+        self.sampled_ns = now_ns;
+        let before_us = std::mem::replace(&mut self.cpu_us, thread_cpu_us());
+        Some((self.cpu_us - before_us).min(wall_ns / 1_000))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_cpu_time_of_the_last_turn_counts() {
+        const SECOND_NS: u64 = 1_000_000_000;
+        let work = || {
+            let end_us = thread_cpu_us() + 3_000;
+            while thread_cpu_us() < end_us {}
+        };
+        let mut timer = TurnTimer::new(0);
+        work();
+        assert_eq!(timer.begin(900_000), None);
+        assert_eq!(timer.begin(1_100_000), Some(200));
+        work();
+        let after_a_sleep = timer.begin(100 * SECOND_NS).unwrap();
+        assert!((3_000..10_000_000).contains(&after_a_sleep), "{after_a_sleep}");
+    }
+}

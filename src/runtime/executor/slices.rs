@@ -1,0 +1,62 @@
+//! Divides long work on a core into slices, between which the core serves its sockets.
+
+use super::{current, now, yield_now};
+use std::time::Duration;
+
+/// The time that all sliced work of a thread shares in one round of its executor.
+const SLICE: Duration = Duration::from_micros(500);
+
+/// Items between two readings of the clock.
+const ITEMS_PER_STEP: usize = 64;
+
+/// Yields if this round's slice has ended. Call it between the steps of work that grows with the
+/// data. Every task completes at least one step per round.
+pub async fn cooperate() {
+    if has_slice_ended() {
+        yield_now().await;
+        has_slice_ended();
+    }
+}
+
+/// Starts the round's slice if it has not started.
+fn has_slice_ended() -> bool {
+    let (local, now) = (current(), now());
+    let end = local.slice_end.get().unwrap_or(now + SLICE);
+    local.slice_end.set(Some(end));
+    now >= end
+}
+
+/// Calls `each` for all items, in slices. One call may take a few microseconds.
+pub async fn for_each<T>(items: impl IntoIterator<Item = T>, mut each: impl FnMut(T)) {
+    for (index, item) in items.into_iter().enumerate() {
+        if index % ITEMS_PER_STEP == ITEMS_PER_STEP - 1 {
+            cooperate().await;
+        }
+        each(item);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{run, spawn};
+    use super::*;
+    use std::cell::Cell;
+    use std::rc::Rc;
+
+    #[test]
+    fn other_tasks_run_during_long_work() {
+        let seen = Rc::new(Cell::new(0));
+        let work = async {
+            let observed = Rc::clone(&seen);
+            let other = spawn(async move { observed.get() });
+            let slow = |_| {
+                std::thread::sleep(SLICE / 32);
+                seen.set(seen.get() + 1);
+            };
+            for_each(0..4 * ITEMS_PER_STEP, slow).await;
+            other.await
+        };
+        assert!(run(work).unwrap() < 2 * ITEMS_PER_STEP);
+        assert_eq!(seen.get(), 4 * ITEMS_PER_STEP);
+    }
+}

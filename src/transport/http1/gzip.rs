@@ -1,0 +1,122 @@
+//! Compression of responses.
+
+use crate::http1::limits::GZIP_BYTES_MIN;
+use crate::http1::reply::{Content, Reply};
+use bytes::Bytes;
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use futures_lite::{Stream, StreamExt, stream};
+use hyper::header::{self, HeaderValue};
+use nacre_runtime::executor::cooperate;
+use std::io::{self, Write};
+
+/// A longer body is compressed while it is sent. This many bytes take up to two milliseconds.
+const WHOLE_BYTES_MAX: usize = 256 << 10;
+
+/// Bytes that are compressed in one step of a streamed body.
+const STEP_BYTES: usize = 32 << 10;
+
+/// Compresses a long response if `accept-encoding` allows gzip. Short ones are not worth it: a list
+/// of ten instances is 4 KiB, and compressing it would cost more than the rest of the request.
+pub fn compressed(mut reply: Reply, accepts: Option<&str>) -> Reply {
+    let (length, is_streamed) = (reply.body().bytes().len(), reply.body().is_streamed());
+    if length < GZIP_BYTES_MIN && !is_streamed || !accepts.is_some_and(allows_gzip) {
+        return reply;
+    }
+    let is_archive = |kind: &HeaderValue| kind == "application/octet-stream";
+    if reply.headers().contains_key(header::CONTENT_ENCODING)
+        || is_streamed && reply.headers().get(header::CONTENT_TYPE).is_some_and(is_archive)
+    {
+        return reply;
+    }
+    if is_streamed || length > WHOLE_BYTES_MAX {
+        let chunks = std::mem::take(reply.body_mut()).into_stream();
+        *reply.body_mut() = Content::streamed(compress_chunks(chunks));
+        reply.headers_mut().remove(header::CONTENT_LENGTH);
+    } else {
+        let mut gzip = encoder();
+        let Ok(bytes) = gzip.write_all(reply.body().bytes()).and_then(|()| gzip.finish()) else {
+            return reply;
+        };
+        reply.headers_mut().insert(header::CONTENT_LENGTH, HeaderValue::from(bytes.len()));
+        *reply.body_mut() = Content::new(bytes);
+    }
+    let headers = reply.headers_mut();
+    headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+    headers.insert(header::VARY, HeaderValue::from_static("accept-encoding"));
+    reply
+}
+
+fn allows_gzip(accepts: &str) -> bool {
+    let is_zero = |part: &str| part.strip_prefix("q=").is_some_and(|it| it.parse() == Ok(0.0));
+    accepts.split(',').any(|coding| {
+        let mut parts = coding.split(';').map(str::trim);
+        parts.next().is_some_and(|name| name.eq_ignore_ascii_case("gzip")) && !parts.any(is_zero)
+    })
+}
+
+fn encoder() -> GzEncoder<Vec<u8>> {
+    GzEncoder::new(Vec::new(), Compression::fast())
+}
+
+fn compress_chunks(
+    chunks: impl Stream<Item = io::Result<Bytes>> + Unpin,
+) -> impl Stream<Item = io::Result<Bytes>> {
+    stream::try_unfold(Some((chunks, Bytes::new(), encoder())), |state| async {
+        let Some((mut chunks, mut input, mut gzip)) = state else { return Ok(None) };
+        while gzip.get_ref().len() < STEP_BYTES {
+            if input.is_empty() {
+                let Some(chunk) = chunks.next().await else {
+                    return Ok(Some((Bytes::from(gzip.finish()?), None)));
+                };
+                input = chunk?;
+            }
+            cooperate().await;
+            gzip.write_all(&input.split_to(input.len().min(STEP_BYTES)))?;
+        }
+        let output = Bytes::from(std::mem::take(gzip.get_mut()));
+        Ok(Some((output, Some((chunks, input, gzip)))))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::http1::reply::text;
+    use flate2::read::GzDecoder;
+    use hyper::StatusCode;
+    use std::io::Read;
+
+    #[test]
+    fn long_responses_are_compressed_if_the_client_accepts_gzip() {
+        let numbers: Vec<u8> = (0..WHOLE_BYTES_MAX).flat_map(usize::to_le_bytes).collect();
+        let long = &numbers[..GZIP_BYTES_MIN];
+        for (accepts, bytes, expected) in [
+            (Some("gzip,deflate,sdch"), long, true),
+            (Some("deflate, GZIP;q=0.5"), long, true),
+            (Some("gzip;q=0, identity"), long, false),
+            (Some("gzip;q=0.000"), long, false),
+            (Some("identity"), long, false),
+            (None, long, false),
+            (Some("gzip"), &long[1..], false),
+            (Some("gzip"), &numbers, true),
+        ] {
+            let (head, body) =
+                compressed(text(StatusCode::OK, bytes.to_vec()), accepts).into_parts();
+            assert_eq!(
+                head.headers.contains_key(header::CONTENT_ENCODING),
+                expected,
+                "{accepts:?}"
+            );
+            let chunks = body.into_stream().try_collect::<_, _, Vec<_>>();
+            let sent = nacre_runtime::executor::run(chunks).unwrap().unwrap().concat();
+            let length = (bytes.len() <= WHOLE_BYTES_MAX).then(|| HeaderValue::from(sent.len()));
+            assert_eq!(head.headers.get(header::CONTENT_LENGTH), length.as_ref());
+            if expected {
+                let mut back = Vec::new();
+                GzDecoder::new(&sent[..]).read_to_end(&mut back).unwrap();
+                assert!(back == bytes);
+            }
+        }
+    }
+}

@@ -1,0 +1,208 @@
+//! Sends each route and gRPC method its largest allowed request, made of many small elements, with
+//! and without permission, to a node with 256 MiB. The node must respond and stay up.
+
+use super::grpc::{call_with, pointers, recorded, valid};
+use super::http::{Parameter, create_objects, parameters, request};
+use crate::wire::memory::limited_server_with;
+use crate::wire::support::*;
+use nacre_proto::standard::reflection::DESCRIPTORS;
+use nacre_testkit::auth_checks::{Node, PASSWORD};
+use nacre_testkit::http::raw::RawConnection;
+use prost::Message;
+use protox::prost_reflect::{
+    DescriptorPool, DynamicMessage, Kind, MapKey, MessageDescriptor, Value as Field,
+};
+use serde_json::{Value, json};
+
+/// Leaves room for the other fields of a gRPC message.
+const MESSAGE_BYTES: usize = (10 << 20) - 4_096;
+const LIST_ITEMS: usize = 65_536;
+
+/// The beginning, the repeated element and the end of a value.
+const SHAPES: [[&str; 3]; 3] =
+    [["[", "{},", "{}]"], [r#"{"items":["#, "0,", "0]}"], ["", "a=b,", "a=b"]];
+
+/// Parameters that are parsed into lists or trees get every shape; the others get one.
+const STRUCTURED: [&str; 6] =
+    ["body", "instances", "metadata", "beat", "selector", "healthChecker"];
+
+/// A node, and the tokens of a user without permission and of an administrator.
+fn limited_node() -> (Node, [String; 2]) {
+    let arguments = Node::arguments();
+    let server = limited_server_with(&arguments.iter().map(String::as_str).collect::<Vec<_>>());
+    let mut node = Node { server, admin: String::new() };
+    node.must("POST", &format!("/v3/auth/user/admin?password={PASSWORD}"));
+    node.admin = node.login("nacos", PASSWORD);
+    let tokens = [node.user("guest", "other:*:*", "r"), node.admin.clone()];
+    (node, tokens)
+}
+
+fn assert_alive(node: &Node) {
+    node.must("POST", "/v1/cs/configs?dataId=after&group=g&content=x");
+    assert_eq!(metric(&node.server, "nacre_panics_recovered_total"), 0.0);
+}
+
+fn filled([start, element, end]: [&str; 3], bytes: usize) -> String {
+    [start, &element.repeat((bytes - start.len() - end.len()) / element.len()), end].concat()
+}
+
+/// Sends one request whose body has this size, with `tested` in it.
+fn send_http(
+    (node, token): (&Node, &str),
+    (method, path): (&str, &str),
+    (all, tested): (&[Parameter], &Parameter),
+    (shape, bytes): ([&str; 3], usize),
+) {
+    let is_other = |it: &&Parameter| it.is_required && it.name != tested.name;
+    let others: Vec<_> = all.iter().filter(is_other).filter(|it| it.location != "json").collect();
+    let (target, mut lines, _) = request(path, &others);
+    let mut body = String::new();
+    if tested.location != "json" {
+        lines += "content-type: application/x-www-form-urlencoded\r\n";
+        body = format!("{}=", tested.name);
+    }
+    body += &filled(shape, bytes - body.len());
+    let mut http = RawConnection::connect(&node.server);
+    http.begin(method, &target, &format!("{lines}accessToken: {token}\r\n"), body.as_bytes());
+    let what = format!("{method} {path} with {}={}", tested.name, shape.concat());
+    assert!(http.response().is_some(), "no response to {what}\n{}", node.server.log_tail());
+}
+
+#[test]
+fn every_http_route_survives_its_largest_request() {
+    let (node, [guest, admin]) = limited_node();
+    let is_complete = std::env::var_os("NACRE_BOUNDARY_ALL").is_some();
+    let document = node.must("GET", "/openapi.json").json();
+    let (mut handlers, mut requests) = (Vec::new(), 0);
+    for route in rows_with_ai() {
+        for method in methods(route.verb) {
+            let operation = &document["paths"][route.path][method.to_ascii_lowercase()];
+            let handler = (std::ptr::from_ref(route.operation), method);
+            let is_twin = handlers.contains(&handler) || route.path.starts_with("/v3/console/ai/");
+            if !operation["responses"]["200"].is_object() || is_twin && !is_complete {
+                continue;
+            }
+            handlers.push(handler);
+            let (all, bytes) = (parameters(operation), route.operation.body_bytes_max);
+            let is_text = |it: &&Parameter| {
+                !it.is_number && it.value != "false" && ["query", "json"].contains(&&*it.location)
+            };
+            let mut tested: Vec<_> = all.iter().filter(is_text).cloned().collect();
+            tested.push(super::http::parameter("unknown", "query", &Value::Null, false));
+            create_objects(&mut RawConnection::connect(&node.server), &admin);
+            let route = (*method, route.path);
+            send_http((&node, &guest), route, (&all, &tested[0]), (SHAPES[0], bytes));
+            for (index, parameter) in tested.iter().enumerate() {
+                let is_structured = STRUCTURED.contains(&&*parameter.name);
+                // CI samples the other parameters.
+                let is_sampled = (index + handlers.len()) % tested.len() == 0;
+                for (number, shape) in SHAPES.into_iter().enumerate() {
+                    if is_complete || is_structured || is_sampled && number == requests % 3 {
+                        send_http((&node, &admin), route, (&all, parameter), (shape, bytes));
+                    }
+                }
+            }
+            requests += 1;
+        }
+    }
+    assert!(requests > 150, "only {requests} operations were found");
+    assert_alive(&node);
+}
+
+/// For each repeated field, also of nested messages: a message that has only one element of it.
+/// Repeating its encoding appends elements.
+fn elements(descriptor: &MessageDescriptor) -> Vec<DynamicMessage> {
+    let mut all = Vec::new();
+    for field in descriptor.fields() {
+        let values = match field.kind() {
+            _ if field.is_map() => {
+                let pair = (MapKey::String("KEY!".into()), Field::String(String::new()));
+                vec![Field::Map([pair].into())]
+            }
+            kind if field.is_list() => vec![Field::List(vec![Field::default_value(&kind)])],
+            Kind::Message(inner) => elements(&inner).into_iter().map(Field::Message).collect(),
+            Kind::String => vec![Field::String(",".repeat(MESSAGE_BYTES - 64))],
+            _ => Vec::new(),
+        };
+        for value in values {
+            let mut message = DynamicMessage::new(descriptor.clone());
+            message.set_field(&field, value);
+            all.push(message);
+        }
+    }
+    all
+}
+
+#[test]
+fn every_typed_method_survives_its_largest_request() {
+    let (node, tokens) = limited_node();
+    let pool = DescriptorPool::decode(DESCRIPTORS).unwrap();
+    let mut requests = 0;
+    for service in pool.services().filter(|service| !service.package_name().is_empty()) {
+        for method in service.methods() {
+            let path = format!("/{}/{}", service.full_name(), method.name());
+            for (index, element) in elements(&method.input()).iter().enumerate() {
+                let unit = element.encode_to_vec();
+                // One long string per method is enough.
+                if unit.len() > 1_000 && index > 0 {
+                    continue;
+                }
+                let mut repeated = unit.repeat(MESSAGE_BYTES / unit.len());
+                if let Some(at) = unit.windows(4).take(100).position(|part| part == b"KEY!") {
+                    for (number, unit) in repeated.chunks_mut(unit.len()).enumerate() {
+                        let key = [0, 6, 12, 18].map(|shift| b'0' + (number >> shift & 63) as u8);
+                        unit[at..at + 4].copy_from_slice(&key);
+                    }
+                }
+                let message = [valid(&method.input()).encode_to_vec(), repeated].concat();
+                for token in &tokens {
+                    call_with(&node.server, &path, &message, token, &format!("{path} {index}"));
+                    requests += 1;
+                }
+            }
+        }
+    }
+    assert!(requests > 40, "only {requests} requests were generated");
+    assert_alive(&node);
+}
+
+/// JSON texts to put in the place of a recorded value.
+fn large_values(pointer: &str, recorded: &Value) -> Vec<String> {
+    let members = |count| (0..count).map(|key| format!(r#""{key:x}":0"#)).collect::<Vec<_>>();
+    let list = |item: String| format!("[{}]", vec![item; LIST_ITEMS].join(","));
+    match recorded {
+        Value::Array(_) => {
+            let metadata = members(19).join(",");
+            let instance = format!(r#"{{"ip":"127.0.0.1","metadata":{{{metadata}}}}}"#);
+            [instance, "{}".to_owned(), r#""""#.to_owned()].map(list).into()
+        }
+        Value::Object(_) => vec![format!("{{{}}}", members(LIST_ITEMS).join(","))],
+        _ if pointer == "/content" => vec![json!(",".repeat(MESSAGE_BYTES)).to_string()],
+        _ => Vec::new(),
+    }
+}
+
+#[test]
+fn every_nacos_request_survives_its_largest_form() {
+    let (node, [guest, admin]) = limited_node();
+    let mut requests = 0;
+    for ((kind, _), body) in recorded() {
+        for pointer in pointers(&body) {
+            for value in large_values(&pointer, body.pointer(&pointer).unwrap()) {
+                let mut body = body.clone();
+                *body.pointer_mut(&pointer).unwrap() = "PLACEHOLDER".into();
+                let body = body.to_string().replace(r#""PLACEHOLDER""#, &value);
+                let client = node.client("naming");
+                for token in ["", &guest, &admin] {
+                    let answer = client.call_raw(&kind, body.as_bytes(), &[("accessToken", token)]);
+                    let answer = answer.unwrap_or_else(|error| panic!("{kind} {pointer}: {error}"));
+                    // A request without credentials is denied before it is parsed.
+                    assert!(!token.is_empty() || outcome(&answer).2 == 403, "{kind} {pointer}");
+                    requests += 1;
+                }
+            }
+        }
+    }
+    assert!(requests > 50, "only {requests} requests were generated");
+    assert_alive(&node);
+}

@@ -1,0 +1,160 @@
+//! Lists that grow with the data: they are streamed or paged, and truncated only after filtering.
+
+use crate::wire::memory::{TWO_SHARDS, service_in};
+use crate::wire::support::*;
+use nacre_client::{Client, ServiceName, instance};
+use nacre_testkit::auth_checks::{Node, call};
+use nacre_testkit::http::{get_json, request, send_ok};
+use nacre_testkit::server::{DATA_LIMIT, Directory, Server};
+use serde_json::{Value, json};
+use std::io::Read;
+
+/// Publishes configs in batches of a thousand.
+fn publish_many(server: &Server, token: &str, (namespace, group): (&str, &str), batches: usize) {
+    for batch in 0..batches {
+        let item = |number| {
+            json!({
+                "action": "publish", "groupName": group, "baseMd5": "", "content": "key: value",
+                "dataId": format!("org.example.Service{batch}x{number}.yaml"),
+            })
+        };
+        let body = json!({ "items": (0..1_000).map(item).collect::<Value>() }).to_string();
+        let target = format!("/nacos/v3/admin/cs/config/batch?namespaceId={namespace}");
+        let request = request(server, "POST", &target).header("accessToken", token);
+        request.header("content-type", "application/json").body(body).send_ok();
+    }
+}
+
+fn register_unhealthy(client: &Client, token: &str, (namespace, group): (&str, &str), name: &str) {
+    let body = json!({
+        "namespace": namespace, "groupName": group, "serviceName": name, "type": "registerInstance",
+        "instance": {"ip": "127.0.0.1", "port": 1, "healthy": false, "enabled": true},
+    });
+    assert_eq!(call(client, "InstanceRequest", &body, token)["resultCode"], 200);
+}
+
+#[test]
+fn a_small_node_lists_all_its_configs() {
+    let limit = [(DATA_LIMIT, "134217728")];
+    let server = Server::start_in(Directory::new("lists"), &["-D", "nacre.shards=1"], &limit);
+    publish_many(&server, "", ("public", "g"), 40);
+    let target = "/nacos/v3/console/cs/history/configs?namespaceId=public";
+    let plain = send_ok(&server, "GET", target);
+    assert_eq!(plain.header("transfer-encoding"), Some("chunked"));
+    assert_eq!(plain.data().as_array().map(Vec::len), Some(40_000));
+    let compressed = request(&server, "GET", target).header("accept-encoding", "gzip").send_ok();
+    let mut text = Vec::new();
+    flate2::read::GzDecoder::new(&compressed.body[..]).read_to_end(&mut text).unwrap();
+    assert!(text == plain.body);
+    assert!(metric(&server, r#"nacre_core_longest_turn_seconds{core="0"}"#) > 0.0);
+}
+
+#[test]
+fn the_history_index_stays_within_its_share_of_the_memory() {
+    const LIMIT: &str = r#"nacre_limit_reached_total{limit="history_index"}"#;
+    let mut server = Server::start_with(&["-D", TWO_SHARDS]);
+    publish_many(&server, "", ("public", "g"), 12);
+    send_ok(&server, "POST", "/nacos/v1/cs/configs?group=g&dataId=newest&content=x");
+    assert_eq!(metric(&server, LIMIT), 0.0);
+    assert_eq!(server.terminate().code(), Some(0));
+    server.start_again_with(&["-D", "nacre.memory.limit=8MiB"]);
+    until_metric(&server, LIMIT, 1.0);
+    let rows = |data_id: &str| {
+        let target = format!("/nacos/v3/admin/cs/history/list?groupName=g&dataId={data_id}");
+        get_json(&server, &target)["data"]["totalCount"].as_u64()
+    };
+    assert_eq!((rows("org.example.Service0x0.yaml"), rows("newest")), (Some(0), Some(1)));
+    send_ok(&server, "GET", "/nacos/v1/cs/configs?group=g&dataId=org.example.Service0x0.yaml");
+}
+
+#[test]
+fn other_tenants_do_not_displace_recent_changes() {
+    let node = Node::start(&[]);
+    node.must("POST", "/v1/cs/configs?tenant=prod&group=mine&dataId=d&content=x");
+    publish_many(&node.server, &node.admin, ("prod", "theirs"), 1);
+    publish_many(&node.server, &node.admin, ("dev", "g"), 9);
+    let token = node.user("bob", "prod:mine:*", "r");
+    let target = "/v3/console/cs/history/recent?namespaceId=prod&groupName=mine&pageSize=5";
+    let recent = node.send("GET", target, &token);
+    let rows = recent.data();
+    assert_eq!((rows.as_array().map(Vec::len), &rows[0]["dataId"]), (Some(1), &json!("d")));
+    assert_eq!(recent.header("nacre-truncated"), None);
+}
+
+#[test]
+fn other_tenants_do_not_displace_problems_or_search_results() {
+    let node = Node::start(&[]);
+    let client = node.client("naming");
+    for number in 0..201 {
+        let query = format!("namespaceId=n{number:03}&namespaceName=n{number}");
+        node.must("POST", &format!("/v3/admin/core/namespace?{query}"));
+    }
+    for number in 0..1_100 {
+        let place = if number % 2 == 0 { ("n000", "a") } else { ("n200", "a") };
+        register_unhealthy(&client, &node.admin, place, &format!("pay-{number:04}"));
+    }
+    register_unhealthy(&client, &node.admin, ("n200", "z"), "payments");
+    let token = node.user("bob", "n200:z:*", "r");
+    let get =
+        |target: &str, token| node.send("GET", &format!("/v3/console/{target}"), token).data();
+
+    let own = get("nacre/troubles?namespaceId=n200", &token);
+    assert_eq!((&own["count"], &own["elsewhere"]), (&json!(1), &json!({})));
+    let all = get("nacre/troubles?namespaceId=n200", &node.admin);
+    assert_eq!((&all["count"], &all["elsewhere"]), (&json!(551), &json!({"n000": 550})));
+    assert_eq!(all["rows"].as_array().map(Vec::len), Some(100));
+
+    let own = get("nacre/find?text=pay&pageSize=5", &token);
+    assert_eq!(own["services"][0]["serviceName"], "payments");
+    assert_eq!(own["servicesTruncated"], false);
+    assert_eq!(get("nacre/find?text=pay&pageSize=5", &node.admin)["servicesTruncated"], true);
+    assert_eq!(get("nacre/find?text=payments", &node.admin)["services"], own["services"]);
+
+    let page = "ns/service/list?namespaceId=n200&ignoreEmptyService=true&pageSize=100&pageNo=6";
+    let page = get(page, &node.admin);
+    assert_eq!(
+        (&page["totalCount"], &page["pageItems"][0]["name"]),
+        (&json!(551), &json!("pay-1001"))
+    );
+    assert_eq!(page["pageItems"][50]["name"], "payments");
+}
+
+#[test]
+fn long_lists_of_one_client_are_complete() {
+    const COUNT: usize = 2_500;
+    let server = Server::start_with(&["-D", TWO_SHARDS]);
+    let client = client(&server);
+    let services: Vec<ServiceName> =
+        (0..COUNT).map(|at| service_in("n", format!("s{at}"))).collect();
+    for service in &services {
+        client.register(service, &instance("127.0.0.1", 1, &[])).unwrap();
+    }
+    let context = |at| json!({"group": "g", "dataId": format!("d{at}"), "md5": "", "tenant": "n"});
+    let contexts: Value = (0..COUNT).map(context).collect();
+    call(
+        &client,
+        "ConfigBatchListenRequest",
+        &json!({"listen": true, "configListenContexts": contexts}),
+        "",
+    );
+    let id = client.connection_id().unwrap();
+    let length = |target: &str, pointer: &str| {
+        let response = get_json(&server, &format!("/nacos{target}"));
+        match response.pointer(pointer) {
+            Some(Value::Array(items)) => items.len(),
+            Some(Value::Object(members)) => members.len(),
+            other => panic!("{target}: {other:?}"),
+        }
+    };
+    for (target, pointer) in [
+        (format!("/v3/admin/ns/client/publish/list?clientId={id}"), "/data"),
+        (format!("/v3/console/nacre/clients/one?clientId={id}"), "/data/publishes"),
+        (format!("/v3/console/nacre/clients/one?clientId={id}"), "/data/listens"),
+        ("/v3/admin/cs/listener?ip=127.0.0.1&namespaceId=n".into(), "/data/listenersStatus"),
+        ("/v1/ns/service/list?namespaceId=n&pageNo=1&pageSize=9999".into(), "/doms"),
+        ("/v1/ns/service/names".into(), "/META-INF~1services/n"),
+        ("/v1/ns/api/allDomNames".into(), "/doms/n"),
+    ] {
+        assert_eq!(length(&target, pointer), COUNT, "{target}");
+    }
+}
