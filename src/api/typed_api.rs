@@ -230,17 +230,17 @@ fn serve<M: Into<Encoded>>(
         let grant = grant.as_deref();
         let caller = Caller { api: &api, metadata: &call.metadata, peer: call.peer, grant };
         let audited = audit::request(op, call.peer);
+        if call.message.len() > heap::UNCHECKED_BYTES {
+            let checked = scope(audited.clone(), Box::pin(caller.authenticate()).as_mut()).await;
+            if let Err(denial) = checked {
+                let denied = Err::<Encoded, _>(denial.into());
+                audited.inspect(|audited| audit::finish(audited, &denied));
+                return call.client.end(said(denied));
+            }
+        }
         // The check comes first, so that a revoked stream sends nothing more.
         let work = future::or(caller.until_revoked(), work(&caller, &call.message, &call.client));
-        let work = pin!(work);
-        let mut authenticated = Ok(());
-        if call.message.len() > heap::UNCHECKED_BYTES {
-            authenticated = scope(audited.clone(), Box::pin(caller.authenticate()).as_mut()).await;
-        }
-        let answered = match authenticated {
-            Ok(()) => scope(audited.clone(), work).await,
-            Err(denial) => Err(denial.into()),
-        };
+        let answered = scope(audited.clone(), pin!(work)).await;
         audited.inspect(|audited| audit::finish(audited, &answered));
         call.client.end(said(answered));
     }

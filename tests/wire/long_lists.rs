@@ -57,7 +57,8 @@ fn the_history_index_stays_within_its_share_of_the_memory() {
     send_ok(&server, "POST", "/nacos/v1/cs/configs?group=g&dataId=newest&content=x");
     assert_eq!(metric(&server, LIMIT), 0.0);
     assert_eq!(server.terminate().code(), Some(0));
-    server.start_again_with(&["-D", "nacre.memory.limit=8MiB"]);
+    server.add_arguments(&["-D", "nacre.memory.limit=8MiB"]);
+    server.start_again();
     until_metric(&server, LIMIT, 1.0);
     let rows = |data_id: &str| {
         let target = format!("/nacos/v3/admin/cs/history/list?groupName=g&dataId={data_id}");
