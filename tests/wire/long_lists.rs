@@ -53,19 +53,21 @@ fn a_small_node_lists_all_its_configs() {
 fn the_history_index_stays_within_its_share_of_the_memory() {
     const LIMIT: &str = r#"nacre_limit_reached_total{limit="history_index"}"#;
     let mut server = Server::start_with(&["-D", TWO_SHARDS]);
-    publish_many(&server, "", ("public", "g"), 12);
-    send_ok(&server, "POST", "/nacos/v1/cs/configs?group=g&dataId=newest&content=x");
+    let long = "x".repeat(128);
+    publish_many(&server, "", (&long[..64], &long), 34);
+    let place = format!("tenant={}&group={long}", &long[..64]);
+    send_ok(&server, "POST", &format!("/nacos/v1/cs/configs?{place}&dataId=newest&content=x"));
     assert_eq!(metric(&server, LIMIT), 0.0);
     assert_eq!(server.terminate().code(), Some(0));
-    server.add_arguments(&["-D", "nacre.memory.limit=8MiB"]);
+    server.add_arguments(&["-D", "nacre.memory.limit=64MiB"]);
     server.start_again();
     until_metric(&server, LIMIT, 1.0);
     let rows = |data_id: &str| {
-        let target = format!("/nacos/v3/admin/cs/history/list?groupName=g&dataId={data_id}");
+        let target = format!("/nacos/v3/admin/cs/history/list?{place}&dataId={data_id}");
         get_json(&server, &target)["data"]["totalCount"].as_u64()
     };
     assert_eq!((rows("org.example.Service0x0.yaml"), rows("newest")), (Some(0), Some(1)));
-    send_ok(&server, "GET", "/nacos/v1/cs/configs?group=g&dataId=org.example.Service0x0.yaml");
+    send_ok(&server, "GET", &format!("/nacos/v1/cs/configs?{place}&dataId=org.example.Service0x0.yaml"));
 }
 
 #[test]
