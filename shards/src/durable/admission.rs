@@ -86,8 +86,11 @@ impl Admission {
                     Command::Publish(publish) => {
                         self.check_capacity(tables, publish, growth, pending).map_err(Ok)?;
                     }
-                    Command::Batch(batch) => {
-                        self.check_batch_capacity(tables, batch, growth, pending).map_err(Ok)?;
+                    // The tables may lag, so only the store reports a conflict.
+                    Command::Batch(batch) if check_bases(tables, batch).is_ok() => {
+                        let counts = self.counts(tables, namespace, pending);
+                        let added = growth.configs as isize;
+                        batch.check_capacity(&tables.capacities(), counts, added).map_err(Ok)?;
                     }
                     _ => {}
                 }
@@ -143,34 +146,16 @@ impl Admission {
         if publish.limits.quotas.is_none() || publish.gray.is_none() && !is_new {
             return Ok(());
         }
-        let counts = is_new.then(|| Counts {
-            total: tables.entries() + self.total.configs as usize,
-            of_namespace: (tables.budget().usage().of(publish.name.namespace) + pending).configs
-                as usize,
-        });
+        let counts = is_new.then(|| self.counts(tables, publish.name.namespace, pending));
         capacity::check(&tables.capacities(), publish, counts)
     }
 
-    /// Checks the last config that a batch adds as a single publish after all others.
-    fn check_batch_capacity(
-        &self,
-        tables: &Tables,
-        batch: &Batch<'_>,
-        growth: Amount,
-        pending: Amount,
-    ) -> Result<(), Answer> {
-        let last = batch.items().filter_map(|item| match item.operation {
-            Operation::Publish(publish) if tables.get(publish.name).is_none() => Some(publish),
-            _ => None,
-        });
-        let Some(publish) = last.last().filter(|_| growth.configs > 0) else { return Ok(()) };
-        let others = growth.configs - 1;
-        let used = tables.budget().usage().of(batch.namespace) + pending;
-        let counts = Counts {
-            total: tables.entries() + (self.total.configs + others) as usize,
-            of_namespace: (used.configs + others) as usize,
-        };
-        capacity::check(&tables.capacities(), &publish, Some(counts))
+    /// The configs that exist or have been admitted, including those with only gray variants.
+    fn counts(&self, tables: &Tables, namespace: &str, pending: Amount) -> Counts {
+        Counts {
+            total: tables.entries() + self.total.configs as usize,
+            of_namespace: (tables.budget().usage().of(namespace) + pending).configs as usize,
+        }
     }
 }
 
@@ -183,10 +168,11 @@ pub fn dry_run(tables: &Tables, encoded: &[u8]) -> Result<(), Result<Answer, Unc
     let Ok(Command::Batch(batch)) = Command::decode(encoded) else {
         return Err(Ok(super::kind::unhandled()));
     };
-    let current = |name: ConfigName<'_>| Some(tables.get(name)?.formal.as_ref()?.md5);
-    let of_namespace = tables.budget().usage().of(batch.namespace).configs.max(0) as usize;
-    let counts = Counts { total: tables.configs(), of_namespace };
-    batch.check(&current, &tables.capacities(), counts).map_err(Ok)
+    check_bases(tables, &batch).map_err(Ok)
+}
+
+fn check_bases(tables: &Tables, batch: &Batch<'_>) -> Result<(), Answer> {
+    batch.check_bases(&|name: ConfigName<'_>| Some(tables.get(name)?.formal.as_ref()?.md5))
 }
 
 fn impact<'a>(tables: &Tables, command: &Command<'a>) -> Impact<'a> {

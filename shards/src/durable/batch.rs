@@ -104,16 +104,23 @@ impl<'a> Batch<'a> {
         self.items().filter_map(|item| item.command())
     }
 
-    /// Checks every base, and Nacos' capacity limits for the state after the batch. `current`
-    /// returns the MD5 of a formal config, and `counts` are those before the batch.
-    pub(super) fn check(
+    /// The number of formal configs that the batch creates, minus those that it deletes.
+    pub(super) fn net_creations(&self) -> isize {
+        let change = |item: Item<'_>| match (item.operation, item.base) {
+            (Operation::Publish(_), None) => 1,
+            (Operation::Remove(_), Some(_)) => -1,
+            _ => 0,
+        };
+        self.items().map(change).sum()
+    }
+
+    /// Checks every base. `current` returns the MD5 of a formal config.
+    pub(super) fn check_bases(
         &self,
         current: &dyn Fn(ConfigName<'_>) -> Option<Md5>,
-        capacities: &Capacities,
-        counts: Counts,
     ) -> Result<(), Answer> {
         let label = |name: ConfigName<'_>| format!("{}/{}", name.group, name.data_id);
-        let (mut names, mut conflicts, mut deleted) = (BTreeSet::new(), Vec::new(), 0);
+        let (mut names, mut conflicts) = (BTreeSet::new(), Vec::new());
         for item in self.items() {
             if !names.insert(item.name()) {
                 let text = format!("{} occurs twice in the batch", label(item.name()));
@@ -122,7 +129,6 @@ impl<'a> Batch<'a> {
             if current(item.name()) != item.base {
                 conflicts.push(item.name());
             }
-            deleted += usize::from(matches!(item.command(), Some(Command::Remove(_))));
         }
         if !conflicts.is_empty() {
             let listed = conflicts.iter().take(CONFLICTS_LISTED_MAX).map(|name| label(*name));
@@ -134,15 +140,25 @@ impl<'a> Batch<'a> {
             );
             return Err(Answer::refused(Code::ResourceConflict, text));
         }
-        let mut created = 0;
+        Ok(())
+    }
+
+    /// Checks Nacos' capacity limits for the state after the batch, which adds `added` configs to
+    /// `counts`. The bases must have been checked, because they say which configs are new.
+    pub(super) fn check_capacity(
+        &self,
+        capacities: &Capacities,
+        counts: Counts,
+        added: isize,
+    ) -> Result<(), Answer> {
+        // Each new config is checked as if it were the last one.
+        let others = Counts {
+            total: counts.total.saturating_add_signed(added - 1),
+            of_namespace: counts.of_namespace.saturating_add_signed(added - 1),
+        };
         for item in self.items() {
             let Operation::Publish(publish) = &item.operation else { continue };
-            let counts = item.base.is_none().then(|| Counts {
-                total: (counts.total + created).saturating_sub(deleted),
-                of_namespace: (counts.of_namespace + created).saturating_sub(deleted),
-            });
-            capacity::check(capacities, publish, counts)?;
-            created += usize::from(item.base.is_none());
+            capacity::check(capacities, publish, item.base.is_none().then_some(others))?;
         }
         Ok(())
     }

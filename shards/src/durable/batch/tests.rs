@@ -89,9 +89,11 @@ fn one_failed_check_rejects_the_whole_batch() {
         (["b", "", "2"], Code::ResourceConflict),
         (["b", "0", ""], Code::ResourceConflict),
         (["b", "0", "keep"], Code::ResourceConflict),
+        (["absent", "1", "2"], Code::ResourceConflict),
         (["absent", "1", "keep"], Code::ResourceConflict),
         (["b", "1", "too long"], Code::ContentTooLarge),
         (["d", "", "1"], Code::TenantQuotaReached),
+        (["c", "", "2"], Code::ParameterValidateError),
         (["a", "1", "3"], Code::ParameterValidateError),
     ] {
         let command = batch("s", &[["a", "1", "2"], ["c", "", "1"], item]);

@@ -55,7 +55,10 @@ impl Configs {
         let current = |name: ConfigName<'_>| Some(self.entries.get(name)?.formal.as_ref()?.md5);
         let counts =
             Counts { total: self.census.total, of_namespace: self.census.of(batch.namespace) };
-        if let Err(refused) = batch.check(&current, &self.capacities, counts) {
+        let checked = batch
+            .check_bases(&current)
+            .and_then(|()| batch.check_capacity(&self.capacities, counts, batch.net_creations()));
+        if let Err(refused) = checked {
             return refused;
         }
         for item in batch.items() {
