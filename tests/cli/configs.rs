@@ -165,9 +165,8 @@ fn wait_expects_long_polling_clients_to_return() {
     cli.put("p", "first");
     let watch = cli.start("config watch p", "");
     until("the watch polls", is_polling);
-    // The reported count may be 0: the client can return between the responses of two cores.
     let output = cli.start("config put p - --wait", "second").exits(0);
-    assert_contains(&output.stderr, "listeners that are up to date");
+    assert_contains(&output.stderr, "listeners that are up to date: 1\n");
     assert_contains(&watch.output().stdout, "second");
     drop(watch);
     until("the poll has ended", || !is_polling());

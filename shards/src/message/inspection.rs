@@ -262,6 +262,8 @@ pub struct PollReceipt {
     pub notified: u32,
     /// Clients that have polled with the new content.
     pub returned: u32,
+    /// Polls that are held with the current content. Zero, except for the latest change.
+    pub held: u32,
     /// A poll arrived with other content.
     pub has_outdated_poll: bool,
 }

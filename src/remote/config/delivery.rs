@@ -54,6 +54,9 @@ struct OutdatedPolls {
     count: usize,
     /// At most 100.
     addresses: Vec<String>,
+    /// The clients that poll with the new content. They may have returned after `long_polls` was
+    /// counted. Zero if the config has not changed recently.
+    current: u64,
 }
 
 #[derive(Deserialize)]
@@ -134,7 +137,7 @@ fn outdated(report: &Report, md5: &str) -> Vec<String> {
     if unnamed > 0 {
         found.push(crate::output::count(unnamed, "more listener"));
     }
-    if let Some(OutdatedPolls { count, addresses }) = &report.outdated_polls {
+    if let Some(OutdatedPolls { count, addresses, .. }) = &report.outdated_polls {
         found.extend(addresses.iter().map(|address| format!("listener {address} (long polling)")));
         let unnamed = count.saturating_sub(addresses.len());
         if unnamed > 0 {
@@ -149,7 +152,8 @@ fn pending(session: &Session, expected: &Expected) -> Result<(Vec<String>, u64),
     let Expected { key, md5, pollers } = expected;
     let report = report(session, key)?;
     let mut found = outdated(&report, md5);
-    let listeners = report.clients as u64 + report.long_polls;
+    let returned = report.outdated_polls.as_ref().map_or(0, |polls| polls.current);
+    let listeners = report.clients as u64 + report.long_polls.max(returned);
     if report.outdated_polls.is_none() && !pollers.is_counted_here {
         found.push("a node did not report its long-polling clients".to_owned());
     }

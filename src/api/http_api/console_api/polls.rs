@@ -25,6 +25,7 @@ struct Receipt {
     changed_ms: u64,
     notified: u32,
     returned: u32,
+    held: u32,
     has_outdated_poll: bool,
 }
 
@@ -41,16 +42,17 @@ pub async fn own(api: &Api, (namespace, group, data_id): &Name) -> Result<Value,
     }
     all.sort_by_key(|receipt| Reverse(receipt.changed_ms));
     let receipts = all.into_iter().take(RECEIPTS_MAX).map(|receipt| {
-        let PollReceipt { ip, tag, version, changed_ms, notified, returned, has_outdated_poll } =
-            receipt;
-        let (ip, tag) = (ip.into(), tag.into());
-        Receipt { ip, tag, version, changed_ms, notified, returned, has_outdated_poll }
+        let PollReceipt {
+            version, changed_ms, notified, returned, held, has_outdated_poll, ..
+        } = receipt;
+        let (ip, tag) = (receipt.ip.into(), receipt.tag.into());
+        Receipt { ip, tag, version, changed_ms, notified, returned, held, has_outdated_poll }
     });
     serde_json::to_value(receipts.collect::<Vec<_>>()).map_err(|_| strange())
 }
 
-/// The outdated clients of all nodes. Null if more nodes than the `unreachable` ones do not
-/// respond, as those of earlier releases do not.
+/// The outdated clients of all nodes, and the number of those that have returned and are polling.
+/// Null if more nodes than the `unreachable` ones do not respond, as those of earlier releases.
 pub async fn outdated(api: &Api, name: Name, unreachable: usize) -> Result<Value, Refused> {
     let responses = ask_all(api, &Question::PollReceipts(name)).await?;
     if responses.silent.len() > unreachable {
@@ -62,7 +64,9 @@ pub async fn outdated(api: &Api, name: Name, unreachable: usize) -> Result<Value
     }
     let outdated = count_outdated(&receipts);
     let addresses: Vec<_> = outdated.keys().take(ADDRESSES_MAX).collect();
-    Ok(json!({ "count": outdated.values().sum::<u32>(), "addresses": addresses }))
+    let current: u32 = receipts.iter().map(|receipt| receipt.held).sum();
+    let count: u32 = outdated.values().sum();
+    Ok(json!({ "count": count, "addresses": addresses, "current": current }))
 }
 
 /// The number of outdated clients by address. A client that returns with one version settles a

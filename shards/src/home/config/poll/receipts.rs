@@ -168,8 +168,8 @@ impl Receipts {
             |it: &&RecentChange| it.key == *key && lived_ms < it.lived_ms + POLL_RECEIPT_MS;
         let changes = self.changes.iter().filter(is_valid);
         let mut changes: Vec<_> = changes.map(|it| (it.unix_ms, it.tallies.clone())).collect();
+        changes.iter_mut().flat_map(|(_, all)| all.values_mut()).for_each(|tally| tally.held = 0);
         let Some((_, latest)) = changes.last_mut() else { return Vec::new() };
-        latest.values_mut().for_each(|tally| tally.held = 0);
         for (client, md5) in held {
             let served = Served::new(tables, key, client);
             let tally = served.tally(latest, client);
@@ -182,8 +182,17 @@ impl Receipts {
         }
         let receipts = changes.into_iter().flat_map(|(changed_ms, tallies)| {
             tallies.into_iter().map(move |((ip, tag), tally)| {
-                let Tally { version, notified, has_outdated_poll, returned, .. } = tally;
-                PollReceipt { ip, tag, version, changed_ms, notified, returned, has_outdated_poll }
+                let Tally { version, notified, has_outdated_poll, returned, held } = tally;
+                PollReceipt {
+                    ip,
+                    tag,
+                    version,
+                    changed_ms,
+                    notified,
+                    returned,
+                    held,
+                    has_outdated_poll,
+                }
             })
         });
         receipts.collect()
