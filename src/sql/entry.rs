@@ -208,12 +208,18 @@ impl Entry {
     /// Describes an ambiguity that a user has to resolve.
     pub fn problem(&self) -> Option<String> {
         if let Some(Slot { gray, tenant, id }) = self.leftovers.first() {
-            let table = if gray.is_some() { "config_info_gray" } else { "config_info" };
-            return Some(format!(
-                "{table} id {id} is not served: another server deleted {} but left this row under \
-                 tenant_id '{tenant}'; delete or publish the config here",
-                label(&self.key)
-            ));
+            let config = label(&self.key);
+            return Some(match gray {
+                None => format!(
+                    "config_info id {id} is not served: another server deleted {config} but left \
+                     this row under tenant_id '{tenant}'; delete or publish the config here"
+                ),
+                Some(gray) => format!(
+                    "config_info_gray id {id} is not served: another server stopped the gray \
+                     release {gray} of {config}, and removing its row under tenant_id '{tenant}' \
+                     failed; stop the release here"
+                ),
+            });
         }
         let (served, is_conflict) = self.formal()?;
         let (id, tenant) = (served.mark.id, &served.origin.tenant);

@@ -9,6 +9,7 @@
 mod verify;
 
 use super::change;
+use super::change::{self, WriteError};
 use super::emptied::{EmptiedTables, Occupancy};
 use super::entry::{Entry, Slot};
 use super::limits::{
@@ -307,7 +308,7 @@ impl Follower {
         key: &ConfigKey,
         sink: Sink<'_>,
     ) -> Result<(), Failure> {
-        let entry = match Entry::read(session, self.tenants, key, false) {
+        let mut entry = match Entry::read(session, self.tenants, key, false) {
             Err(Failure::Refused(reason)) => {
                 let problem = format!("{} cannot be read: {reason}", label(key));
                 self.config_problems.insert(key.clone(), problem);
@@ -315,6 +316,16 @@ impl Follower {
             }
             entry => entry?,
         };
+        if entry.leftovers.iter().any(|slot| slot.gray.is_some()) {
+            match change::drop_stopped_grays(session, self.tenants, key) {
+                Ok(remaining) => entry = remaining,
+                Err(WriteError::Not(Failure::Lost(reason)) | WriteError::Unknown(reason)) => {
+                    return Err(Failure::Lost(reason));
+                }
+                // The row stays hidden, and is reported as a problem.
+                Err(WriteError::Not(_)) => {}
+            }
+        }
         sink(vec![self.observe(&entry)]);
         Ok(())
     }
