@@ -72,8 +72,26 @@ struct Region {
 
 /// The pieces of the merged text, in order. `None` if a diff reaches its work limit,
 /// because a conflict would then hide unrelated edits.
-pub fn pieces(base: &str, mine: &str, theirs: &str) -> Option<Vec<Piece>> {
+///
+/// `replaced` are their versions between `base` and `theirs`. Lines that one of these changed and
+/// `theirs` restored count as changed, so that `mine` cannot undo a rollback.
+pub fn pieces(base: &str, mine: &str, theirs: &str, replaced: &[String]) -> Option<Vec<Piece>> {
     let base = diff::lines(base);
+    // Odd positions are lines, and even ones the gaps between them.
+    let positions = |lines: &Range<usize>| match lines.is_empty() {
+        true => 2 * lines.start..=2 * lines.start,
+        false => 2 * lines.start + 1..=2 * lines.end - 1,
+    };
+    let mut was_changed = vec![false; 2 * base.len() + 1];
+    for version in replaced {
+        for Edit { old, new } in diff::diff(&base, &diff::lines(version)).edits {
+            was_changed[positions(&old)].fill(true);
+            // Another diff may place the added or removed lines at either end.
+            if old.len() != new.len() {
+                (was_changed[2 * old.start], was_changed[2 * old.end]) = (true, true);
+            }
+        }
+    }
     let mut sides = [Side::new(&base, mine)?, Side::new(&base, theirs)?];
     let (mut pieces, mut at) = (Vec::new(), 0);
     while let Some(start) = sides.iter().filter_map(|it| Some(it.edits.last()?.old.start)).min() {
@@ -82,12 +100,13 @@ pub fn pieces(base: &str, mine: &str, theirs: &str) -> Option<Vec<Piece>> {
         let mut region = Region { base: start..start, is_in_place: true };
         while sides.iter_mut().any(|side| side.extend(&mut region)) {}
         at = region.base.end;
+        let was_restored = was_changed[positions(&region.base)].contains(&true);
         let original = base[region.base].concat();
         let [mine, theirs] =
             [0, 1].map(|it| sides[it].lines[starts[it]..sides[it].position(at)].concat());
         if mine == original {
             append(&mut pieces, Piece::Merged { text: theirs });
-        } else if theirs == original || theirs == mine {
+        } else if (theirs == original && !was_restored) || theirs == mine {
             append(&mut pieces, Piece::Merged { text: mine });
         } else {
             append(&mut pieces, Piece::Conflict { mine, theirs });
@@ -117,8 +136,19 @@ mod tests {
     use serde_json::{Value, json};
 
     fn pieces(base: &str, mine: &str, theirs: &str) -> Vec<Value> {
-        let pieces = super::pieces(base, mine, theirs).expect("within the work limit");
+        let pieces = super::pieces(base, mine, theirs, &[]).expect("within the work limit");
         pieces.iter().map(|piece| json!(piece)).collect()
+    }
+
+    #[test]
+    fn a_change_that_was_rolled_back_is_a_conflict() {
+        let base = "a\nb\nc\n";
+        for changed in ["a\nx\nc\n", "a\nc\n", "x\na\nb\nc\n", "a\nb\nc\nx\n"] {
+            let merged = super::pieces(base, changed, base, &[changed.to_owned()]).unwrap();
+            assert!(merged.iter().any(|it| matches!(it, Piece::Conflict { .. })), "{changed}");
+        }
+        let merged = super::pieces(base, "a\nb\ny\n", base, &["a\nx\nc\n".to_owned()]);
+        assert_eq!(merged, Some(vec![Piece::Merged { text: "a\nb\ny\n".to_owned() }]));
     }
 
     proptest! {

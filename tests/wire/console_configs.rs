@@ -96,6 +96,17 @@ fn a_gray_release_is_merged_with_what_was_published_after_it_began() {
     release("a: 1\nb: 1\nc: 3\n");
     assert_eq!(merged("a: 1\nb: 1\nc: 3\n"), json!([{"text": "a: 5\nb: 5\nc: 3\n"}]));
     assert_eq!(merged("a: 1\nb: 1\nc: 2\n"), Value::Null, "no longer the release's content");
+
+    // The release has adopted a change that is then rolled back.
+    publish(&server, "public", "promoted", "a: 1\nb: 1\nc: 1\n", "");
+    release("a: 5\nb: 1\nc: 3\n");
+    let expected = json!([{"mine": "a: 5\n", "theirs": "a: 1\n"}, {"text": "b: 1\nc: 3\n"}]);
+    assert_eq!(merged("a: 5\nb: 1\nc: 3\n"), expected);
+    for number in 0..32 {
+        publish(&server, "public", "promoted", &format!("a: 1{number}\nb: 1\nc: 1\n"), "");
+    }
+    let conflict = json!({"mine": "c: 3\n", "theirs": "c: 1\n"});
+    assert_eq!(merged("a: 5\nb: 1\nc: 3\n")[2], conflict, "too many versions to compare");
 }
 
 #[test]

@@ -19,12 +19,30 @@ use nacre_shards::durable::question::{HistoryRow, StateQuery, StateReply};
 use nacre_shards::key::ConfigKey;
 use nacre_shards::validate;
 use serde_json::{Value, json};
+use std::collections::HashSet;
 
 /// Bytes of a text that is reviewed.
 const TEXT_BYTES_MAX: usize = 1024 * 1024;
 
 /// Versions among which the text is searched that somebody began with.
 const VERSIONS_MAX: usize = 500;
+
+/// Distinct formal versions that are read for the promotion of a gray release, and their bytes.
+/// Beyond either, every change of the release is a conflict.
+const REPLACED_MAX: usize = 32;
+const REPLACED_BYTES_MAX: usize = 4 * TEXT_BYTES_MAX;
+
+/// The text that somebody began with, and the versions between it and the published one.
+struct Base {
+    text: String,
+    replaced: Vec<String>,
+}
+
+impl Base {
+    fn new(text: String) -> Self {
+        Self { text, replaced: Vec::new() }
+    }
+}
 
 /// The texts of a review.
 struct Texts {
@@ -33,8 +51,8 @@ struct Texts {
     mine: String,
     /// What it is compared with: the published text, unless another one was given.
     before: String,
-    /// The text that somebody began with, if another one has been published since.
-    base: Option<String>,
+    /// Only if another text has been published since.
+    base: Option<Base>,
 }
 
 /// Answers a review. `before` is compared with `content` in place of the published text. The base
@@ -56,7 +74,7 @@ pub async fn review(api: &Api, input: &Input<'_>) -> Answered {
         deleted = versions.first().filter(|_| entry.is_none()).map_or(Value::Null, deletion);
         let known = began_with.and_then(|md5| versions.iter().find(|row| row.md5.is(md5)));
         if let (Some(known), true) = (known, entry.is_some()) {
-            base = content_of(api, &key, known.number).await?;
+            base = content_of(api, &key, known.number).await?.map(Base::new);
         }
     }
     if let (Some(name), Some(entry)) = (input.get("grayName"), &entry) {
@@ -98,8 +116,8 @@ fn compared(texts: &Texts, deadline: Deadline) -> Option<Value> {
     }
     let problems: Vec<Value> = problems.into_iter().map(problem).collect();
     let fits = before.len() <= TEXT_BYTES_MAX;
-    let base = base.as_ref().filter(|base| fits && base.len() <= TEXT_BYTES_MAX);
-    let merge = base.and_then(|base| merge::pieces(base, mine, before));
+    let base = base.as_ref().filter(|base| fits && base.text.len() <= TEXT_BYTES_MAX);
+    let merge = base.and_then(|base| merge::pieces(&base.text, mine, before, &base.replaced));
     Some(json!({
         "problems": problems,
         "changes": fits.then(|| changes::between(before, mine)),
@@ -138,7 +156,7 @@ async fn base_of_release(
     entry: &Entry,
     name: &str,
     content: &str,
-) -> Result<Option<String>, Refused> {
+) -> Result<Option<Base>, Refused> {
     let data_id = entry.key.name().data_id;
     if entry.gray(name).is_none_or(|gray| encryption::readable(data_id, &gray.variant) != content) {
         return Ok(None);
@@ -148,12 +166,39 @@ async fn base_of_release(
         row.operation == Operation::Insert && row.gray.as_ref().is_some_and(|it| *it.name == *name)
     };
     let Some(start) = rows.iter().position(is_start) else { return Ok(None) };
-    // The first later change of the formal config has stored what it replaced.
-    match rows[..start].iter().rfind(|row| row.gray.is_none()) {
-        None => Ok(Some(readable(entry))),
-        Some(row) if row.operation == Operation::Insert => Ok(Some(String::new())),
-        Some(row) => content_of(api, &entry.key, row.number).await,
+    // Each later change of the formal config has stored what it replaced.
+    let mut changes = rows[..start].iter().rev().filter(|row| row.gray.is_none());
+    let text = match changes.next() {
+        None => Some(readable(entry)),
+        Some(row) if row.operation == Operation::Insert => Some(String::new()),
+        Some(row) => content_of(api, &entry.key, row.number).await?,
+    };
+    let Some(text) = text else { return Ok(None) };
+    let mut seen = HashSet::new();
+    let changes =
+        changes.filter(|row| row.operation != Operation::Insert && seen.insert(row.md5.0));
+    let numbers: Vec<_> = changes.map(|row| row.number).collect();
+    // An empty version has changed every line.
+    let replaced = contents(api, &entry.key, &numbers).await?.unwrap_or(vec![String::new()]);
+    Ok(Some(Base { text, replaced }))
+}
+
+/// The contents of history rows; `None` if one is gone, or if they exceed the limits.
+async fn contents(
+    api: &Api,
+    key: &ConfigKey,
+    numbers: &[u64],
+) -> Result<Option<Vec<String>>, Refused> {
+    let (mut all, mut bytes) = (Vec::new(), 0);
+    for number in numbers {
+        let Some(content) = content_of(api, key, *number).await? else { return Ok(None) };
+        bytes += content.len();
+        if all.len() == REPLACED_MAX || bytes > REPLACED_BYTES_MAX {
+            return Ok(None);
+        }
+        all.push(content);
     }
+    Ok(Some(all))
 }
 
 /// The history of a config and its gray releases, newest first, without contents.
