@@ -6,6 +6,7 @@ mod connection;
 mod directory;
 mod messages;
 mod namespaces;
+mod reruns;
 mod services;
 mod sources;
 mod startup;

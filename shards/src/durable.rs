@@ -6,6 +6,7 @@
 
 pub mod admission;
 pub mod answer;
+pub mod applies;
 pub mod baseline;
 pub mod batch;
 pub mod capacity;
@@ -58,7 +59,7 @@ pub enum Table {
     Cluster = 11,
     /// Holders and waiters of locks, and the counter of fencing tokens.
     Lock = 12,
-    /// The content that each source last applied to a config.
+    /// The content that each source last applied to a config, and each source's recent applies.
     Baseline = 13,
 }
 

@@ -176,6 +176,13 @@ pub const SOURCE_BYTES_MAX: usize = 512;
 /// Applying a batch depends on it, so a change needs a new cluster version.
 pub const BASELINES_PER_CONFIG_MAX: usize = 8;
 
+/// Applies in the log of one source; another replaces the oldest. Applying a batch depends on it,
+/// so a change needs a new cluster version.
+pub const APPLIES_PER_SOURCE_MAX: usize = 128;
+
+/// Bytes of the group or the revision of an apply. Longer ones are rejected.
+pub const APPLY_TEXT_BYTES_MAX: usize = 256;
+
 /// Metrics queries in progress on one core; each waits for clients. Beyond it: answered with 503.
 pub const CLIENT_QUERIES_MAX: usize = 16;
 

@@ -114,6 +114,7 @@ pub fn write_exactly(
     let batch = Box::new(BatchRequest {
         namespace: namespace.to_owned(),
         source: String::new(),
+        apply: None,
         dry_run: false,
         items: vec![BatchItem { action, base_md5, request }],
     });

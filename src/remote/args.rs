@@ -278,6 +278,9 @@ pub struct Diff {
     /// Skip the checks of names and formats
     #[arg(long)]
     pub no_validate: bool,
+    /// ID of the directory's version, which tells a revert from a rerun [default: its Git commit]
+    #[arg(long, value_name = "ID", value_parser = revision)]
+    pub revision: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
@@ -399,6 +402,14 @@ fn source(text: &str) -> Result<String, String> {
     {
         true => Err(format!("expected 1 to {SOURCE_BYTES_MAX} bytes without control characters")),
         false => Ok(text.to_owned()),
+    }
+}
+
+fn revision(text: &str) -> Result<String, String> {
+    const BYTES_MAX: usize = 128;
+    match (1..=BYTES_MAX).contains(&text.len()) && text.bytes().all(|it| it.is_ascii_graphic()) {
+        true => Ok(text.to_owned()),
+        false => Err(format!("expected 1 to {BYTES_MAX} ASCII characters without spaces")),
     }
 }
 

@@ -3,8 +3,10 @@
 mod batch;
 mod directory;
 mod names;
+mod order;
 mod plan;
 mod report;
+mod revision;
 mod source;
 mod state;
 mod upload;
@@ -20,6 +22,7 @@ use crate::output::{note, note_lines};
 use crate::parallel;
 use directory::Directory;
 use nacre_runtime::escape;
+use order::Outdated;
 use plan::{Action, Owner, Versions};
 use report::Report;
 use serde_json::json;
@@ -119,7 +122,7 @@ pub fn diff(session: &Session, diff: &Diff, check_format: FormatCheck) -> Result
     let conflicts: Vec<_> = conflicts.map(report::describe).collect();
     if !conflicts.is_empty() {
         let conflicts = listing("warning: apply will fail with conflicts", &conflicts);
-        note_lines(&format!("{conflicts}\n{}", remedy(session, diff, &workspace.items)));
+        note_lines(&format!("{conflicts}\n{}", remedy(session, diff, &workspace)));
     }
     let detects_drift = workspace.unsupported.is_none();
     let json =
@@ -138,7 +141,7 @@ pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Res
         workspace.check_target("run config diff first")?;
     }
     check_deletions(&workspace.items, apply.max_deletions)?;
-    let remedy = remedy(session, &apply.changes, &workspace.items);
+    let remedy = remedy(session, &apply.changes, &workspace);
     let mut report = Report::start(session.output, &workspace.items, mode.dry_run, &remedy)?;
     if apply.comment.is_some() {
         note_unused_comment(&workspace.items);
@@ -151,8 +154,10 @@ pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Res
     workspace.save()?;
     let expected = if mode.wait { expected(session, &workspace.items)? } else { Vec::new() };
     let result = upload::changes(session, &mut workspace, apply, &mut report)
-        .and_then(|()| upload::confirm(session, &workspace));
+        .and_then(|()| upload::confirm(session, &workspace))
+        .and_then(|()| upload::log_unchanged(session, &workspace));
     if result.is_ok() {
+        workspace.set_applied();
         upload::unchanged(session, &workspace, apply.force);
     }
     let result = result.and(workspace.save());
@@ -178,7 +183,7 @@ fn expected(session: &Session, items: &[Item]) -> Result<Vec<Expected>, Error> {
 }
 
 /// The commands that resolve the conflicts of an apply.
-fn remedy(session: &Session, options: &Diff, items: &[Item]) -> String {
+fn remedy(session: &Session, options: &Diff, workspace: &Workspace) -> String {
     let is_plain = |it: char| it.is_ascii_alphanumeric() || "_-.:/,".contains(it);
     let quote = |word: &str| match word.chars().all(is_plain) {
         true => word.to_owned(),
@@ -194,7 +199,7 @@ fn remedy(session: &Session, options: &Diff, items: &[Item]) -> String {
     ] {
         arguments.extend(value.map(|value| format!(" {flag} {}", quote(value))));
     }
-    let mut conflicts = items.iter().filter(|item| item.action.is_conflict());
+    let mut conflicts = workspace.items.iter().filter(|item| item.action.is_conflict());
     let other_source = conflicts.clone().find_map(|item| match &item.versions.owner {
         Owner::Other(source) if item.versions.baseline.is_none() => Some(format!(
             "\nIf the directory is a copy of another source, name that source:\n  --source {}",
@@ -205,13 +210,24 @@ fn remedy(session: &Session, options: &Diff, items: &[Item]) -> String {
     let flag = |is_set, text| if is_set { text } else { "" };
     let deletes = flag(conflicts.clone().any(|item| item.versions.server.is_none()), " --prune");
     let needs_force = conflicts.any(|item| !plan::pull(&item.versions, true, false).is_write());
+    let outdated = match workspace.outdated {
+        None => "",
+        Some(Outdated::RepeatedFiles) => {
+            "If this is a revert and not a rerun, add --revision with a new ID.\n"
+        }
+        Some(_) => {
+            "Apply a commit that contains the last applied one; undo changes with git revert.\n"
+        }
+    };
+    let revision = options.revision.as_ref().map(|id| format!(" --revision {}", quote(id)));
     format!(
-        "To adopt the server's versions{}, run this and commit the files:\n  \
+        "{outdated}To adopt the server's versions{}, run this and commit the files:\n  \
          nacre config pull {arguments}{deletes}{}\nTo overwrite them:\n  \
-         nacre config apply {arguments}{} --force{}",
+         nacre config apply {arguments}{}{} --force{}",
         flag(needs_force, " in place of all unapplied edits"),
         flag(needs_force, " --force"),
         flag(options.prune, " --prune"),
+        revision.unwrap_or_default(),
         other_source.unwrap_or_default(),
     )
 }
@@ -247,10 +263,11 @@ fn prepare(
         // What `apply` does after this diff.
         Mode::Diff => plan::apply(&versions.diffed(), options.prune, false),
     };
-    let workspace = Workspace::load(session, &options.scope, Some(existing(path)?), decide)?;
+    let mut workspace = Workspace::load(session, &options.scope, Some(existing(path)?), decide)?;
     if workspace.items.iter().all(|item| item.content.is_none()) {
         return Err(Error::file(path, "no config files found; the layout is GROUP/DATA_ID"));
     }
+    workspace.check_order(options, matches!(mode, Mode::Apply { force: true }));
     if workspace.items.iter().any(|item| item.action == Action::Delete) {
         source::check_complete(path, options.scope.group.as_deref())?;
     }

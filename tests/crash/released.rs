@@ -104,7 +104,7 @@ fn a_store_with_baselines_is_loaded() {
     tool(&home, &["verify"]);
     let server = Server::start_in(home, &["-D", "nacre.store.reserve-bytes=0"], &[]);
     let sources = [r#""source":"checkpoint""#, r#""source":"log""#];
-    shows(&server, "/nacos/v3/console/cs/config/baselines", &sources);
+    shows(&server, "/nacos/v3/console/cs/config/baselines?namespaceId=public", &sources);
     shows(&server, "/nacos/v1/cs/configs?group=g&dataId=d", &["from log"]);
 }
 

@@ -36,6 +36,7 @@ pub fn a_batch_is_one_transaction(engine: &mut Engine) {
     assert_eq!(json!(["a", "b", "c"].map(|name| content(&node, name))), json!(["2", null, "2"]));
     let history = engine.sql("SELECT COUNT(*) FROM his_config_info WHERE tenant_id = 'public'");
     assert_eq!(history, ["5"]);
-    let baselines = call(&node, "GET", "/nacos/v3/console/cs/config/baselines", "");
+    let baselines =
+        call(&node, "GET", "/nacos/v3/console/cs/config/baselines?namespaceId=public", "");
     assert_eq!(baselines.data()["unsupported"], "database");
 }

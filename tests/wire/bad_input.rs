@@ -208,8 +208,7 @@ fn passes(row: &Route, method: &str, wrong: Wrong) -> bool {
             method == "GET" && !reads_numbers && !is_paged(row.path)
         }
         // All parameters have defaults, and any name may be searched for.
-        _ if ends(&["/namespace/check", "/namespace/exist", "/config/baselines"]) => true,
-        Wrong::Characters | Wrong::Long if ends(&["/instance/provenance"]) => true,
+        _ if ends(&["/namespace/check", "/namespace/exist"]) => true,
         Wrong::Characters | Wrong::Long if method == "GET" && row.path.contains("/auth") => true,
         _ => method == "GET" && is_search && !row.path.ends_with("/instance/list"),
     }

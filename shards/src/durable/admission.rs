@@ -229,7 +229,8 @@ fn remove_impact<'a>(tables: &Tables, remove: &Remove<'a>) -> Impact<'a> {
 
 /// The net effect, so that a batch may replace configs in a namespace that is at its quota.
 fn batch_impact<'a>(tables: &Tables, batch: &Batch<'a>) -> Impact<'a> {
-    let (mut total, mut replaced) = (Amount::default(), 0);
+    let mut total = batch.apply.map(|apply| apply.footprint(batch.source)).unwrap_or_default();
+    let mut replaced = 0;
     for item in batch.items() {
         // Baselines are not in the tables. One is assumed to exist for a config that is updated.
         let adds_baseline = match item.operation {

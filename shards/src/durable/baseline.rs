@@ -4,6 +4,7 @@
 use crate::budget::usage::Amount;
 use crate::codec::DecodeError;
 use crate::config::md5::Md5;
+use crate::durable::applies::NamespaceApplies;
 use crate::durable::footprint::OBJECT_BYTES;
 use crate::durable::kind::Context;
 use crate::durable::{Table, record};
@@ -22,6 +23,13 @@ pub struct Baseline {
 
 /// The baselines of one namespace. Those of each config are in the order of recording.
 pub type NamespaceBaselines = BTreeMap<ConfigKey, Arc<[Baseline]>>;
+
+/// What the sources of one namespace have recorded.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Sources {
+    pub baselines: Arc<NamespaceBaselines>,
+    pub applies: Arc<NamespaceApplies>,
+}
 
 /// Why a store keeps no baselines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -8,6 +8,7 @@ use crate::codec::{DecodeError, Reader, Writer};
 use crate::config::capacity::Capacities;
 use crate::config::md5::Md5;
 use crate::durable::answer::Answer;
+use crate::durable::applies::Apply;
 use crate::durable::capacity::{self, Counts};
 use crate::durable::command::{self, Command, Publish, Remove};
 use crate::key::ConfigName;
@@ -28,6 +29,8 @@ pub struct Batch<'a> {
     pub namespace: &'a str,
     /// The source whose [baselines](super::baseline) the batch records. Empty: none.
     pub source: &'a str,
+    /// The entry that it adds to the source's [log](super::applies).
+    pub apply: Option<Apply<&'a str>>,
     /// Encoded items, which [`Batch::read`] has validated.
     items: &'a [u8],
 }
@@ -167,17 +170,19 @@ impl<'a> Batch<'a> {
         writer.text(self.namespace);
         writer.text(self.source);
         writer.bytes(self.items);
+        self.apply.inspect(|apply| apply.write(writer));
     }
 
     pub(super) fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
         let (namespace, source, items) = (reader.text()?, reader.text()?, reader.bytes()?);
+        let apply = (!reader.rest().is_empty()).then(|| Apply::read(reader)).transpose()?;
         let mut reader = Reader::new(items);
         while !reader.rest().is_empty() {
             if Item::read(&mut reader)?.name().namespace != namespace {
                 return Err("a batch item belongs to another namespace");
             }
         }
-        Ok(Self { namespace, source, items })
+        Ok(Self { namespace, source, apply, items })
     }
 }
 
@@ -205,8 +210,8 @@ impl Builder {
     }
 
     /// The command for the log.
-    pub fn finish(self, namespace: &str, source: &str) -> Bytes {
-        Command::Batch(Batch { namespace, source, items: &self.0.finish() }).encode()
+    pub fn finish(self, namespace: &str, source: &str, apply: Option<Apply<&str>>) -> Bytes {
+        Command::Batch(Batch { namespace, source, apply, items: &self.0.finish() }).encode()
     }
 }
 

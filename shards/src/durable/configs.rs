@@ -12,6 +12,7 @@ use crate::config::entry::{self, Entry};
 use crate::config::rules::Limits;
 use crate::config::table::{Tables, TablesWriter};
 use crate::durable::answer::Answer;
+use crate::durable::applies::Applies;
 use crate::durable::baseline::Baselines;
 use crate::durable::capacity::Capacities;
 use crate::durable::command::{Command, Publish, opcode};
@@ -104,6 +105,7 @@ pub(super) struct Configs {
     pub census: ConfigCounts,
     pub history: History,
     pub baselines: Baselines,
+    pub applies: Applies,
     pub capacities: Capacities,
     /// Whether readers see the current `capacities`.
     pub capacities_published: bool,
@@ -208,6 +210,7 @@ impl ResourceKind for Configs {
                 self.capacities.load(key, value)?;
                 self.capacities_published = false;
             }
+            Table::Baseline if Applies::owns(key) => self.applies.load(key, value, cx)?,
             Table::Baseline => self.baselines.load(key, value, cx)?,
             // The contents of history rows are not kept in memory.
             _ => {}
@@ -234,7 +237,7 @@ impl ResourceKind for Configs {
         self.private.clear();
         self.census = ConfigCounts::default();
         self.history.clear();
-        self.baselines = Baselines::default();
+        (self.baselines, self.applies) = Default::default();
         (self.capacities, self.capacities_published) = (Capacities::default(), false);
         self.touched.clear();
         self.unsorted.clear();

@@ -7,7 +7,7 @@ use crate::config::details::Packed;
 use crate::config::entry::Entry;
 use crate::config::gray::{Rule, RuleKind};
 use crate::config::md5::Md5;
-use crate::durable::baseline::{NamespaceBaselines, Unsupported};
+use crate::durable::baseline::{Sources, Unsupported};
 use crate::durable::capacity::Capacity;
 use crate::durable::command::Scope;
 use crate::durable::history::{ContentLocation, Operation};
@@ -85,7 +85,7 @@ pub enum StateReply {
     /// By id, `public` first. Each with its number of formal configs.
     Namespaces(Vec<(Box<str>, Namespace, usize)>),
     Capacity(Option<Capacity>),
-    Baselines(Result<Arc<NamespaceBaselines>, Unsupported>),
+    Baselines(Result<Sources, Unsupported>),
     /// The response to [`StateQuery::ReadIndex`] and [`StateQuery::SyncConfigs`].
     Current,
     /// The rows cannot be read now.
@@ -259,7 +259,8 @@ impl State {
             }
             StateQuery::Baselines { namespace } => {
                 let baselines = self.kinds.configs.baselines.in_namespace(namespace);
-                Lookup::StateReply(StateReply::Baselines(Ok(baselines)))
+                let applies = self.kinds.configs.applies.in_namespace(namespace);
+                Lookup::StateReply(StateReply::Baselines(Ok(Sources { baselines, applies })))
             }
             StateQuery::Capacity { scope, id } => {
                 Lookup::StateReply(StateReply::Capacity(self.capacities().get(*scope, id).copied()))

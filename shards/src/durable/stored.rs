@@ -310,7 +310,7 @@ impl Scratch {
         configs.private = Default::default();
         configs.census = Default::default();
         configs.history.clear();
-        configs.baselines = Default::default();
+        (configs.baselines, configs.applies) = Default::default();
         configs.capacities = Default::default();
         kinds.namespaces = Default::default();
         kinds.identity = Identity::default();

@@ -1,5 +1,6 @@
 //! Calls of the config module that are no plain reads.
 
+use crate::durable::applies::Apply;
 use crate::durable::command::{Scope, Sizes};
 use crate::key::{ConfigKey, ConfigName, Core};
 use crate::message::answer::Refused;
@@ -79,6 +80,8 @@ pub struct BatchRequest {
     pub namespace: String,
     /// The source whose baselines are recorded. Empty: none.
     pub source: String,
+    /// The entry for the source's log.
+    pub apply: Option<Apply<String>>,
     /// Checks the batch, but does not propose it.
     pub dry_run: bool,
     pub items: Vec<BatchItem>,

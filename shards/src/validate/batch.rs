@@ -6,9 +6,10 @@ use crate::config::class::ConfigClass;
 use crate::config::md5::Md5;
 use crate::config::rules::Rules;
 use crate::config::table::Tables;
+use crate::durable::applies::Apply;
 use crate::durable::batch::Builder;
 use crate::durable::command::Command;
-use crate::limits::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX, SOURCE_BYTES_MAX};
+use crate::limits::{APPLY_TEXT_BYTES_MAX, BATCH_BYTES_MAX, BATCH_ITEMS_MAX, SOURCE_BYTES_MAX};
 use crate::message::answer::{Reason, Refused};
 use crate::message::config::{BatchAction, BatchItem, BatchRequest};
 use bytes::Bytes;
@@ -42,6 +43,20 @@ pub fn command(
             "invalid source: expected at most {SOURCE_BYTES_MAX} bytes without control characters"
         )));
     }
+    let apply = batch.apply.as_ref().map(|Apply { number, group, digest, revision }| Apply {
+        number: *number,
+        group: &**group,
+        digest: *digest,
+        revision: &**revision,
+    });
+    let is_long =
+        |apply: Apply<&str>| apply.group.len().max(apply.revision.len()) > APPLY_TEXT_BYTES_MAX;
+    if apply.is_some_and(|apply| batch.source.is_empty() || is_long(apply)) {
+        return Err(Refused::invalid(format!(
+            "invalid apply: expected a source, and at most {APPLY_TEXT_BYTES_MAX} bytes of group \
+             and of revision"
+        )));
+    }
     let (mut builder, mut names) = (Builder::default(), BTreeSet::new());
     for item in &batch.items {
         let added = match names.insert(item.name()) {
@@ -50,7 +65,7 @@ pub fn command(
         };
         added.map_err(|refused| item.annotate(refused))?;
     }
-    let command = builder.finish(&batch.namespace, &batch.source);
+    let command = builder.finish(&batch.namespace, &batch.source, apply);
     match command.len() {
         ..=BATCH_BYTES_MAX => Ok(command),
         bytes => {

@@ -3,6 +3,7 @@
 
 use super::input::Input;
 use super::{Api, Outcome, response};
+use nacre_shards::naming::check::Params;
 use nacre_shards::naming::replicated::Override;
 use serde_json::json;
 use std::sync::Arc;
@@ -10,7 +11,9 @@ use std::sync::Arc;
 /// The overrides of weight and `enabled` in a service. With `ip` and `port`: those of one address,
 /// and the revision and the last renewal of its persistent registration.
 pub(super) fn read(api: &Api, input: &Input<'_>) -> Outcome {
-    let key = input.name()?.key_of_named()?;
+    let name = input.name()?;
+    api.check_names(&Params { ip: input.get("ip"), ..name.params() })?;
+    let key = name.key_of_named()?;
     let address = input.get("ip").map(|_| input.address()).transpose()?;
     let is_selected = |ip: &str, port: i32| {
         address.as_ref().is_none_or(|it| it.ip == ip && it.port == i64::from(port))

@@ -164,8 +164,13 @@ pub async fn batch(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     let operation = if validate_only { "config.batch.check" } else { "config.batch" };
     audit::describe(operation, format!("namespace/{namespace}"), format!("items={}", items.len()));
     let tenant = Tenant::new(&by.user, &namespace);
-    let mut batch =
-        BatchRequest { namespace, source: String::new(), dry_run: validate_only, items };
+    let mut batch = BatchRequest {
+        namespace,
+        source: String::new(),
+        apply: None,
+        dry_run: validate_only,
+        items,
+    };
     tenant.scope(pin!(api.plugins.prepare_batch(&api.tables, &mut batch))).await?;
     let md5 = |item: &BatchItem| item.request.content.as_deref().map(|it| hex(Md5::of(it)));
     let md5s = batch.items.iter().map(|item| md5(item).unwrap_or_default()).collect();

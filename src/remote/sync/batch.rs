@@ -1,5 +1,6 @@
 //! The routes of the atomic batch and of baselines.
 
+use super::order::Applied;
 use super::workspace::Item;
 use crate::client::Session;
 use crate::config::api::{self, Key, Metadata};
@@ -49,19 +50,20 @@ impl Unsupported {
     }
 }
 
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Default, Deserialize)]
 pub struct Baselines {
     pub unsupported: Option<Unsupported>,
     pub items: Vec<Baseline>,
+    pub applies: Vec<Applied>,
 }
 
-/// The baselines of all sources.
-pub fn baselines(session: &Session, group: Option<&str>) -> Result<Baselines, Error> {
-    // The server uses the group only for authorization.
-    let pairs = [("namespaceId", &*session.namespace), ("groupName", group.unwrap_or_default())];
+/// The baselines of all sources and groups, and the applies of `source` that overlap `group`.
+pub fn baselines(session: &Session, group: Option<&str>, source: &str) -> Result<Baselines, Error> {
+    let group = group.unwrap_or_default();
+    let pairs = [("namespaceId", &*session.namespace), ("groupName", group), ("source", source)];
     let all = session.client.get_if_supported(BASELINES, &pairs);
     let all = all.map_err(|error| error.during("failed to read the baselines"))?;
-    Ok(all.unwrap_or(Baselines { unsupported: Some(Unsupported::Release), items: Vec::new() }))
+    Ok(all.unwrap_or(Baselines { unsupported: Some(Unsupported::Release), ..Baselines::default() }))
 }
 
 /// An item of a batch, as JSON.
@@ -98,11 +100,27 @@ pub fn split(mut items: &[String]) -> Vec<&[String]> {
     batches
 }
 
+/// What a batch is sent for.
+#[derive(Clone, Copy)]
+pub enum Purpose<'a> {
+    Check,
+    /// With the entry for the source's log, if any.
+    Write(Option<&'a Value>),
+}
+
 /// Sends one batch.
-pub fn send(session: &Session, source: &str, items: &[String], dry_run: bool) -> Result<(), Error> {
-    let dry_run = dry_run.to_string();
-    let pairs = [("namespaceId", &*session.namespace), ("source", source), ("dryRun", &dry_run)];
-    let body = format!(r#"{{"items":[{}]}}"#, items.join(","));
+pub fn send(
+    session: &Session,
+    source: &str,
+    items: &[String],
+    purpose: Purpose<'_>,
+) -> Result<(), Error> {
+    let (dry_run, entry) = match purpose {
+        Purpose::Check => ("true", &Value::Null),
+        Purpose::Write(entry) => ("false", entry.unwrap_or(&Value::Null)),
+    };
+    let pairs = [("namespaceId", &*session.namespace), ("source", source), ("dryRun", dry_run)];
+    let body = format!(r#"{{"apply":{entry},"items":[{}]}}"#, items.join(","));
     match session.client.call(|http| http.post_json(BATCH, &pairs, &body))? {
         Value::Bool(true) => Ok(()),
         other => Err(Error::Request(format!("unexpected response to {BATCH}: {other}"))),

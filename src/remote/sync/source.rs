@@ -19,6 +19,22 @@ pub fn name(directory: &Path) -> Result<String, Error> {
     Ok(in_repository.as_ref().unwrap_or(&path).to_string_lossy().into_owned())
 }
 
+/// The ID of the commit that is checked out.
+pub fn head(directory: &Path) -> Option<String> {
+    let (own, common) = git_directories(checkout_root(&fs::canonicalize(directory).ok()?)?);
+    let read = |path: PathBuf| Some(fs::read_to_string(path).ok()?.trim().to_owned());
+    let head = read(own.join("HEAD"))?;
+    let id = match head.strip_prefix("ref: ") {
+        None => head,
+        Some(branch) => read(common.join(branch)).or_else(|| {
+            let packed = read(common.join("packed-refs"))?;
+            let mut refs = packed.lines().filter_map(|line| line.split_once(' '));
+            refs.find(|(_, name)| *name == branch).map(|(id, _)| id.to_owned())
+        })?,
+    };
+    Some(id).filter(|id| id.len() <= 64 && id.bytes().all(|byte| byte.is_ascii_hexdigit()))
+}
+
 /// Rejects a directory that a sparse checkout may have left incomplete.
 pub fn check_complete(directory: &Path, group: Option<&str>) -> Result<(), Error> {
     let mut path = fs::canonicalize(directory).map_err(|error| Error::file(directory, error))?;

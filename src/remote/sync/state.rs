@@ -17,6 +17,9 @@ pub struct State {
     /// The source of the last command. Outside Git, it follows a directory that is moved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
+    /// The digest of the files of the last apply.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub applied: Option<String>,
     /// By `CLUSTER_ID/NAMESPACE`, then by the path of the file.
     pub targets: BTreeMap<String, BTreeMap<String, Record>>,
 }
@@ -44,7 +47,7 @@ impl Record {
 
 impl Default for State {
     fn default() -> Self {
-        Self { format: FORMAT, source: None, targets: BTreeMap::new() }
+        Self { format: FORMAT, source: None, applied: None, targets: BTreeMap::new() }
     }
 }
 

@@ -1,6 +1,6 @@
 //! Sends the changes of `apply`, and the baselines of unchanged configs, to the server.
 
-use super::batch::{self, Unsupported};
+use super::batch::{self, Purpose, Unsupported};
 use super::plan::{Action, Owner};
 use super::report::Report;
 use super::workspace::{Item, Workspace};
@@ -20,6 +20,7 @@ pub fn changes(
     report: &mut Report,
 ) -> Result<(), Error> {
     let (unsupported, comment) = (workspace.unsupported, apply.comment.as_deref());
+    let mut entry = workspace.log_entry();
     let source = if unsupported.is_none() { &*workspace.source } else { "" };
     let mut items: Vec<_> = workspace.items.iter_mut().filter(|it| it.action.is_write()).collect();
     // In several batches, a renamed config exists under its new name before the old one is deleted.
@@ -30,7 +31,7 @@ pub fn changes(
     note_if_not_atomic(items.len(), batches.len(), no_batches);
     let is_atomic = no_batches.is_none() && batches.len() == 1;
     if unsupported != Some(Unsupported::Release) && (apply.mode.dry_run || !is_atomic) {
-        let check = |encoded: &&[String]| batch::send(session, source, encoded, true);
+        let check = |encoded: &&[String]| batch::send(session, source, encoded, Purpose::Check);
         batches.iter().try_for_each(check).map_err(|error| error.during("nothing was changed"))?;
     }
     if apply.mode.dry_run {
@@ -50,7 +51,7 @@ pub fn changes(
     for encoded in batches {
         let items;
         (items, rest) = rest.split_at_mut(encoded.len());
-        match batch::send(session, source, encoded, false) {
+        match batch::send(session, source, encoded, Purpose::Write(entry.take().as_ref())) {
             // An attempt whose response was lost may have succeeded.
             Err(Error::Conflict(_)) if batch::is_applied(session, group, items) => {}
             Err(error @ Error::Unavailable(_)) => {
@@ -119,12 +120,31 @@ pub fn confirm(session: &Session, workspace: &Workspace) -> Result<(), Error> {
     let unchanged = items.iter().filter(|item| item.action == Action::Unchanged);
     let encoded: Vec<_> = unchanged.map(|item| batch::encode(item, "keep", None)).collect();
     for encoded in batch::split(&encoded) {
-        match batch::send(session, "", encoded, false) {
+        match batch::send(session, "", encoded, Purpose::Write(None)) {
             Err(error @ Error::Denied(_)) => {
                 note(&format!("warning: no quorum has confirmed the comparison: {error}"));
                 break;
             }
             result => result.map_err(|error| error.during("failed to confirm the comparison"))?,
+        }
+    }
+    Ok(())
+}
+
+/// Adds an apply without writes to the source's log, with the first config that the user may write.
+pub fn log_unchanged(session: &Session, workspace: &Workspace) -> Result<(), Error> {
+    let Some(entry) = workspace.log_entry() else { return Ok(()) };
+    // Other checkouts do not have pulled files yet.
+    if workspace.items.iter().any(|item| item.action.is_write() || item.versions.record.pulled) {
+        return Ok(());
+    }
+    let groups = workspace.items.chunk_by(|one, other| one.key.group == other.key.group);
+    let is_unchanged = |item: &&Item| item.action == Action::Unchanged;
+    for item in groups.filter_map(|group| group.iter().find(is_unchanged)) {
+        let keep = [batch::encode(item, "keep", None)];
+        match batch::send(session, &workspace.source, &keep, Purpose::Write(Some(&entry))) {
+            Err(Error::Denied(_)) => {}
+            result => return result.map_err(|error| error.during("failed to record the apply")),
         }
     }
     Ok(())
@@ -173,7 +193,7 @@ pub fn record(session: &Session, workspace: &Workspace, items: &[(&Item, bool)])
         for encoded in batch::split(&group.iter().map(encode).collect::<Vec<_>>()) {
             // A server that is unavailable would let every further request time out.
             let is_sent = !matches!(first_error, Some(Error::Unavailable(_)))
-                && batch::send(session, &workspace.source, encoded, false)
+                && batch::send(session, &workspace.source, encoded, Purpose::Write(None))
                     .map_err(|error| first_error.get_or_insert(error))
                     .is_ok();
             failed += if is_sent { 0 } else { encoded.len() };

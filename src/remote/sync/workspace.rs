@@ -2,16 +2,19 @@
 
 use super::batch::{self, Baseline, Baselines, Unsupported};
 use super::directory::Directory;
-use super::plan::{Action, Owner, Versions};
+use super::order::{Applied, Candidate, Outdated};
+use super::plan::{Action, NO_FILE, Owner, Versions};
+use super::revision::Checkout;
 use super::state::{Record, State};
 use super::{names, source};
-use crate::args::Scope;
+use crate::args::{Diff, Scope};
 use crate::client::{NO_API, NOT_NACRE, Session};
 use crate::config::api::{self, Key};
 use crate::config::content;
 use crate::error::Error;
 use crate::output::note;
 use nacre_shards::config::class::{AGENT_TAG, ConfigClass};
+use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A config that has a file, exists on the server, or has a baseline of this source.
@@ -48,6 +51,11 @@ pub struct Workspace {
     pub sources: BTreeSet<String>,
     /// Why the server keeps no baselines.
     pub unsupported: Option<Unsupported>,
+    /// Set by [`Workspace::check_order`].
+    pub outdated: Option<Outdated>,
+    candidate: Candidate,
+    /// The source's log on the server, oldest first.
+    applies: Vec<Applied>,
     state: State,
     /// The cluster and the namespace.
     target: String,
@@ -73,14 +81,16 @@ impl Workspace {
         };
         let target = format!("{}/{}", cluster_id(session)?, session.namespace);
         let mut sides = sides(session, group, files)?;
-        let Baselines { unsupported, items: mut baselines } = batch::baselines(session, group)?;
-        let sources = baselines.iter().map(|baseline| baseline.source.clone()).collect();
-        baselines.retain(|baseline| group.is_none_or(|group| group == baseline.key.group));
         let source = match (&scope.source, &directory) {
             (Some(source), _) => source.clone(),
             (None, Some(_)) => default_source(scope, &state)?,
             (None, None) => String::new(),
         };
+        // Read after the configs, so that the log has every apply that they reflect.
+        let Baselines { unsupported, items: mut baselines, applies } =
+            batch::baselines(session, group, &source)?;
+        let sources = baselines.iter().map(|baseline| baseline.source.clone()).collect();
+        baselines.retain(|baseline| group.is_none_or(|group| group == baseline.key.group));
         for baseline in baselines.iter().filter(|baseline| baseline.source == source) {
             let item = sides.entry(baseline.key.clone()).or_insert_with_key(Item::new);
             item.versions.baseline = Some(baseline.md5.clone());
@@ -105,7 +115,66 @@ impl Workspace {
         let prefix = group.map_or_else(String::new, |group| names::encode(group) + "/");
         records.retain(|path, _| !path.starts_with(&prefix));
         let other_records = records;
-        Ok(Self { directory, items, source, sources, unsupported, state, target, other_records })
+        let (outdated, candidate) = Default::default();
+        Ok(Self {
+            directory,
+            items,
+            source,
+            sources,
+            unsupported,
+            outdated,
+            candidate,
+            applies,
+            state,
+            target,
+            other_records,
+        })
+    }
+
+    /// Turns all writes into conflicts if the source has applied a later version of the directory.
+    pub fn check_order(&mut self, options: &Diff, force: bool) {
+        if self.unsupported.is_some() {
+            return;
+        }
+        let line = |item: &Item| {
+            item.versions.file.as_ref().map(|md5| format!("{} {md5}\n", names::path(&item.key)))
+        };
+        self.candidate = Candidate {
+            group: options.scope.group.clone().unwrap_or_default(),
+            digest: content::md5(&self.items.iter().filter_map(line).collect::<String>()),
+            checkout: Checkout::read(&options.scope.directory, options.revision.as_deref()),
+        };
+        let mut writes: Vec<_> = self.items.iter_mut().filter(|it| it.action.is_write()).collect();
+        let had_all = !writes.is_empty()
+            && writes.iter().all(|Item { versions, .. }| {
+                versions.server.is_some() && versions.record.base == versions.server
+            });
+        let has_seen = |it: &Applied| had_all || self.state.applied.as_ref() == Some(&it.digest);
+        self.outdated = self.candidate.check(&self.applies, &has_seen).filter(|_| !force);
+        if let Some(outdated) = self.outdated {
+            writes.iter_mut().for_each(|item| item.action = Action::Conflict(outdated.reason()));
+        }
+    }
+
+    /// The entry that this apply adds to the source's log. An outdated directory that equals the
+    /// server, as after a squash merge, counts as current, unless its commit is known to be older.
+    pub fn log_entry(&self) -> Option<Value> {
+        let Candidate { group, digest, checkout } = &self.candidate;
+        let (last, revision) = (self.applies.last(), checkout.revision.to_string());
+        let is_known = last
+            .is_some_and(|it| (&it.group, &it.digest, &it.revision) == (group, digest, &revision));
+        let lacks_files = self.items.iter().any(|item| item.action == Action::Keep(NO_FILE));
+        let is_outdated =
+            self.outdated.is_some_and(|it| it == Outdated::OlderCommit || lacks_files);
+        let after = last.map_or(0, |last| last.number);
+        (self.unsupported.is_none() && !is_known && !is_outdated).then(
+            || json!({ "after": after, "group": group, "digest": digest, "revision": revision }),
+        )
+    }
+
+    /// Records that the server has the directory's files.
+    pub fn set_applied(&mut self) {
+        self.state.applied = Some(self.candidate.digest.clone()).filter(|it| !it.is_empty());
     }
 
     /// Rejects a directory that has only been used with other clusters or namespaces, as after a

@@ -5,7 +5,7 @@ use crate::durable::admission;
 use crate::durable::question::{Lookup, StateQuery, StateReply};
 use crate::durable::state::State;
 use crate::durable::{Record, Table};
-use crate::limits::BASELINES_PER_CONFIG_MAX;
+use crate::limits::{APPLIES_PER_SOURCE_MAX, BASELINES_PER_CONFIG_MAX};
 use std::sync::Arc;
 
 const LIMITS: Limits = Limits {
@@ -42,7 +42,7 @@ fn batch(source: &str, items: &[[&str; 3]]) -> Bytes {
             _ => builder.write(base, &single(data_id, content)),
         }
     }
-    builder.finish("n", source)
+    builder.finish("n", source, None)
 }
 
 fn apply(state: &mut State, command: &[u8]) -> Result<Vec<Record>, Code> {
@@ -57,7 +57,7 @@ fn apply(state: &mut State, command: &[u8]) -> Result<Vec<Record>, Code> {
 fn baselines(state: &State) -> Vec<(String, Md5, bool)> {
     let query = StateQuery::Baselines { namespace: "n".into() };
     let Lookup::StateReply(StateReply::Baselines(Ok(all))) = state.look(&query) else { panic!() };
-    let all = all.values().flat_map(|all| all.iter());
+    let all = all.baselines.values().flat_map(|all| all.iter());
     all.map(|it| (it.source.to_string(), it.md5, it.is_owner)).collect()
 }
 
@@ -153,12 +153,49 @@ fn the_encodings_are_the_released_ones() {
 }
 
 #[test]
+fn the_log_of_applies_is_conditional_limited_and_stored() {
+    let logged = |number, group, files: &str| {
+        let mut builder = Builder::default();
+        builder.keep(None, name("a"), false);
+        builder.finish(
+            "n",
+            "s",
+            Some(Apply { number, group, digest: Md5::of(files), revision: "r" }),
+        )
+    };
+    let log = |state: &State| {
+        let query = StateQuery::Baselines { namespace: "n".into() };
+        let Lookup::StateReply(StateReply::Baselines(Ok(all))) = state.look(&query) else {
+            panic!()
+        };
+        all.applies["s"].to_vec()
+    };
+    let entry = |number| [&[number, 1, b'g'][..], &Md5::of("1").0, b"\x01r"].concat();
+    let fixture = [&b"\x01\x09\x01n\x01s\x08\0\x02\x01a\x01g\x01n"[..], &entry(0)].concat();
+    assert_eq!(logged(0, "g", "1"), fixture);
+    let [mut state, mut loaded] = [(); 2].map(|()| State::new(Arc::default()));
+    let [record] = &apply(&mut state, &fixture).unwrap()[..] else { panic!() };
+    assert_eq!((record.table as u8, &record.key[..]), (13, &b"\0\x01s\x01n"[..]));
+    assert_eq!(record.value.as_deref(), Some(&[&[1][..], &entry(1)].concat()[..]));
+    loaded.load(record.clone()).unwrap();
+    assert_eq!(log(&loaded), log(&state));
+
+    for group in ["g", ""] {
+        assert_eq!(apply(&mut state, &logged(0, group, "2")), Err(Code::ResourceConflict));
+    }
+    for _ in 0..APPLIES_PER_SOURCE_MAX {
+        apply(&mut state, &logged(0, "other", "2")).unwrap();
+    }
+    assert_eq!((log(&state).len(), log(&state)[0].number), (APPLIES_PER_SOURCE_MAX, 2));
+}
+
+#[test]
 fn a_batch_contains_only_writes_of_its_namespace() {
     for (namespace, command) in
         [("other", single("a", "1")), ("n", batch("", &[])), ("n", Command::CheckState.encode())]
     {
         let mut builder = Builder::default();
         builder.write(None, &command);
-        assert!(Command::decode(&builder.finish(namespace, "")).is_err());
+        assert!(Command::decode(&builder.finish(namespace, "", None)).is_err());
     }
 }

@@ -61,6 +61,12 @@ impl Configs {
         if let Err(refused) = checked {
             return refused;
         }
+        if let Some(apply) = batch.apply {
+            if let Err(refused) = self.applies.check(batch.namespace, batch.source, apply) {
+                return refused;
+            }
+            self.applies.record(batch.namespace, batch.source, apply, cx);
+        }
         for item in batch.items() {
             let (answer, md5, claims) = match item.operation {
                 batch::Operation::Publish(mut publish) => {

@@ -10,21 +10,43 @@ use nacre_proto::code::Code;
 use nacre_proto::text::Pairs;
 use nacre_shards::auth::{Action, Denial, Kind, Resource};
 use nacre_shards::config::md5::Md5;
+use nacre_shards::durable::applies::Apply;
 use nacre_shards::durable::baseline::Unsupported;
 use nacre_shards::durable::question::{StateQuery, StateReply};
 use nacre_shards::key::PUBLIC;
 use nacre_shards::message::answer::{Answer, Reason};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::{self, BatchAction, BatchItem, BatchRequest};
+use nacre_shards::naming::check::Params;
 use nacre_shards::validate;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
-use serde_json::json;
+use serde_json::{Value, json};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Body<T> {
     items: Vec<T>,
+    apply: Option<LogEntry>,
+}
+
+/// An [`Apply`].
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct LogEntry {
+    after: u64,
+    group: String,
+    digest: String,
+    revision: String,
+}
+
+impl LogEntry {
+    fn into_request(self) -> Result<Apply<String>, Refused> {
+        let digest = Md5::parse(&self.digest).ok_or_else(|| {
+            Refused::invalid("invalid digest: expected 32 lower-case hexadecimal digits")
+        })?;
+        Ok(Apply { number: self.after, group: self.group, digest, revision: self.revision })
+    }
 }
 
 /// The fields after `content` are the parameters of a single publish.
@@ -110,7 +132,7 @@ async fn submit(api: &Api, input: &Input<'_>) -> Answered {
     };
     // Counts the items without allocating them.
     validate::batch::count(input.object::<Body<IgnoredAny>>()?.items.len())?;
-    let items = input.object::<Body<Item>>()?.items;
+    let Body { items, apply } = input.object::<Body<Item>>()?;
     for item in &items {
         authorize(api, input, [&item.group_name, &item.data_id]).await?;
     }
@@ -119,6 +141,7 @@ async fn submit(api: &Api, input: &Input<'_>) -> Answered {
     let mut batch = BatchRequest {
         namespace: namespace.to_owned(),
         source: input.text("source"),
+        apply: apply.map(LogEntry::into_request).transpose()?,
         dry_run,
         items: items.into_iter().map(|item| item.into_request(namespace)).collect(),
     };
@@ -153,9 +176,12 @@ async fn authorize(api: &Api, input: &Input<'_>, [group, name]: [&str; 2]) -> Re
     })
 }
 
-/// The baselines of the readable configs of a namespace, or why the store keeps none.
+/// The baselines of the readable configs of a namespace and the applies of one source, or why the
+/// store keeps none.
 pub async fn baselines(api: &Api, input: &Input<'_>) -> Answered {
-    let query = StateQuery::Baselines { namespace: namespace(input).into() };
+    let (namespace, group) = (input.required("namespaceId")?.trim(), input.get("groupName"));
+    api.check_names(&Params { namespace: Some(namespace), group, ..Params::default() })?;
+    let query = StateQuery::Baselines { namespace: namespace.into() };
     let StateReply::Baselines(all) = history::ask(api, query).await? else {
         return Err(strange().into());
     };
@@ -166,7 +192,7 @@ pub async fn baselines(api: &Api, input: &Input<'_>) -> Answered {
     let (all, reader) = (all.unwrap_or_default(), Reader::of(api, input));
     let hex = |md5: Md5| String::from_utf8_lossy(&md5.hex()).into_owned();
     let mut items = Vec::new();
-    for (key, baselines) in all.iter().filter(|(key, _)| reader.may_read_config(key)) {
+    for (key, baselines) in all.baselines.iter().filter(|(key, _)| reader.may_read_config(key)) {
         items.extend(baselines.iter().map(|baseline| {
             json!({
                 "groupName": key.name().group,
@@ -177,7 +203,12 @@ pub async fn baselines(api: &Api, input: &Input<'_>) -> Answered {
             })
         }));
     }
-    let mut body = json!({ "unsupported": unsupported });
+    let log = all.applies.get(&*input.text("source")).into_iter().flat_map(|log| log.iter());
+    let applies = log.filter(|apply| apply.overlaps(group.unwrap_or_default())).map(|apply| {
+        let Apply { number, group, digest, revision } = apply;
+        json!({ "number": number, "group": group, "digest": hex(*digest), "revision": revision })
+    });
+    let mut body = json!({ "unsupported": unsupported, "applies": applies.collect::<Value>() });
     body["items"] = items.into();
     Ok(response::json_of(input.version, body.to_string().into()))
 }

@@ -111,7 +111,7 @@ pub static OPERATIONS: &[Operation] = &[
         .takes(&["{} namespaceId source dryRun:b"])
         .route(Post, "/v3/admin/cs/config/batch", WRITE_ADMIN)
         .route(Post, "/v3/console/cs/config/batch", WRITE_CONSOLE),
-    reader!(batch::baselines).takes(&["namespaceId groupName"]).route(
+    reader!(batch::baselines).takes(&["namespaceId! groupName source"]).route(
         Get,
         "/v3/console/cs/config/baselines",
         READ_CONSOLE,

@@ -1,0 +1,125 @@
+//! Decides whether a directory is older than what its source has applied. No I/O.
+
+use super::revision::{Checkout, Revision};
+use serde::Deserialize;
+use std::cmp::Ordering;
+
+/// An entry of the source's log on the server.
+#[derive(Debug, Deserialize)]
+pub struct Applied {
+    pub number: u64,
+    /// Empty: all groups.
+    pub group: String,
+    pub digest: String,
+    pub revision: String,
+}
+
+/// Why applying a directory would revert a later apply.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outdated {
+    OlderCommit,
+    OtherBranch,
+    /// No commit tells a revert from a rerun.
+    RepeatedFiles,
+}
+
+impl Outdated {
+    pub fn reason(self) -> &'static str {
+        match self {
+            Self::OlderCommit => "this source has applied a newer commit",
+            Self::OtherBranch => "this source has applied a commit that the checkout lacks",
+            Self::RepeatedFiles => "this source has applied these files before, and others since",
+        }
+    }
+}
+
+/// The version of a directory.
+#[derive(Debug, Default)]
+pub struct Candidate {
+    /// Empty: all groups.
+    pub group: String,
+    /// Identifies the names and contents of the files.
+    pub digest: String,
+    pub checkout: Checkout,
+}
+
+impl Candidate {
+    /// `log` has the applies that overlap the group, oldest first. `has_seen` says whether this
+    /// working copy had the result of an apply, so that differences from it are deliberate edits.
+    pub fn check(&self, log: &[Applied], has_seen: &dyn Fn(&Applied) -> bool) -> Option<Outdated> {
+        let mut groups = Vec::new();
+        for (index, last) in log.iter().enumerate().rev() {
+            if !groups.contains(&&last.group) {
+                groups.push(&last.group);
+                let outdated = self.compare(last, &log[..index]);
+                if outdated.is_some_and(|it| it != Outdated::RepeatedFiles || !has_seen(last)) {
+                    return outdated;
+                }
+            }
+            if last.group.is_empty() || last.group == self.group {
+                break;
+            }
+        }
+        None
+    }
+
+    fn compare(&self, last: &Applied, earlier: &[Applied]) -> Option<Outdated> {
+        let Checkout { revision: own, ancestors, is_complete } = &self.checkout;
+        let applied = Revision::parse(&last.revision);
+        if !own.id.is_empty() && own.id != applied.id {
+            if ancestors.contains(&applied.id) {
+                return None;
+            }
+            let by_time = own.time.zip(applied.time).map(|(own, applied)| own.cmp(&applied));
+            let was_applied = earlier.iter().any(|it| Revision::parse(&it.revision).id == own.id);
+            if was_applied || applied.parent == own.id || by_time == Some(Ordering::Less) {
+                return Some(Outdated::OlderCommit);
+            }
+            // Without a time, the ID may be a value of `--revision`, which Git does not know.
+            if *is_complete && applied.time.is_some() {
+                return Some(Outdated::OtherBranch);
+            }
+            if by_time != Some(Ordering::Equal) {
+                return None;
+            }
+        }
+        let is_same = |it: &Applied| it.digest == self.digest && it.group == self.group;
+        (!is_same(last) && earlier.iter().any(is_same)).then_some(Outdated::RepeatedFiles)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Outdated::*;
+    use super::*;
+
+    #[test]
+    fn commits_decide_before_times_and_times_before_files() {
+        let applied = |(group, digest, revision): (&str, &str, &str)| Applied {
+            number: 0,
+            group: group.into(),
+            digest: digest.into(),
+            revision: revision.into(),
+        };
+        let log = [("", "old", "a 10"), ("", "new", "c 30 b"), ("G", "g", "d 40 c")].map(applied);
+        for (digest, revision, ancestors, is_complete, expected) in [
+            ("old", "e 5 d", "c d", false, None),
+            ("old", "f 50 e", "e", false, None),
+            ("old", "f", "", false, None),
+            ("old", "f 40 e", "e", false, Some(RepeatedFiles)),
+            ("old", "", "", false, Some(RepeatedFiles)),
+            ("other", "", "", false, None),
+            ("old", "a", "", false, Some(OlderCommit)),
+            ("new", "c 30 b", "a b", true, Some(OlderCommit)),
+            ("other", "b 20 a", "a", false, Some(OlderCommit)),
+            ("other", "x 50 c", "a b c", true, Some(OtherBranch)),
+        ] {
+            let ancestors = ancestors.split_whitespace().map(Into::into).collect();
+            let checkout = Checkout { revision: Revision::parse(revision), ancestors, is_complete };
+            let candidate = Candidate { group: String::new(), digest: digest.into(), checkout };
+            assert_eq!(candidate.check(&log, &|_| false), expected, "{digest} {revision}");
+            let edited = expected.filter(|it| *it != RepeatedFiles);
+            assert_eq!(candidate.check(&log, &|_| true), edited, "{digest} {revision}");
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! A pipeline that is rerun for an older version does not revert later applies.
+
+use crate::cli::support::{Cli, assert_contains, start};
+use std::fs;
+use std::process::Command;
+
+const APPLY: &str = "config apply ci/d --prune --source s";
+
+fn git(cli: &Cli, line: &str) {
+    let mut git = Command::new("git");
+    git.args(["-c", "user.name=ci", "-c", "user.email=ci@example.com"]).args(line.split(' '));
+    git.env("GIT_CONFIG_GLOBAL", "/dev/null").current_dir(cli.path(""));
+    // All commits have the same time, so it cannot order them.
+    let output = git.env("GIT_COMMITTER_DATE", "2020-01-01T00:00:00Z").output().expect("run git");
+    assert!(output.status.success(), "{line}: {output:?}");
+}
+
+/// Commits files of group `G` as a new branch.
+fn commit(cli: &Cli, branch: &str, files: &[(&str, &str)]) {
+    git(cli, &format!("-C repo checkout -b {branch}"));
+    files.iter().for_each(|(name, content)| cli.write(&format!("repo/d/G/{name}"), content));
+    git(cli, "-C repo add .");
+    git(cli, &format!("-C repo commit --allow-empty -m {branch}"));
+}
+
+fn clone(cli: &Cli, branch: &str, depth: u32) {
+    if cli.path("ci").exists() {
+        fs::remove_dir_all(cli.path("ci")).unwrap();
+    }
+    let url = format!("file://{}", cli.path("repo").display());
+    git(cli, &format!("clone --depth={depth} --branch {branch} {url} ci"));
+}
+
+fn repository(cli: &Cli) {
+    git(cli, "init repo");
+    commit(cli, "first", &[("a", "1"), ("same", "1")]);
+    commit(cli, "second", &[("a", "2"), ("b", "2")]);
+    git(cli, "-C repo checkout -b reverted");
+    git(cli, "-C repo revert --no-edit HEAD");
+}
+
+#[test]
+fn an_older_commit_is_a_conflict_and_a_revert_is_not() {
+    let (_server, cli) = start();
+    repository(&cli);
+    let without_git = cli.with("PATH", "/nonexistent");
+    for (name, cli_of_job, depth) in
+        [("full", &cli, 9), ("shallow", &cli, 1), ("bare", &without_git, 1)]
+    {
+        cli.ok(&format!("namespace create {name}"));
+        let pipeline = |code, branch, flags: &str| {
+            clone(&cli, branch, depth);
+            cli_of_job.exits(code, &format!("{APPLY} -n {name}{flags}"))
+        };
+        pipeline(0, "first", "");
+        pipeline(0, "second", "");
+        let message = pipeline(5, "first", "").stderr;
+        assert_contains(&message, "G/a: this source has applied a newer commit");
+        assert_contains(&message, "G/b: this source has applied a newer commit");
+        assert_contains(&pipeline(0, "reverted", "").stdout, "1 updated, 1 deleted");
+        // It changes nothing, and must not make the second commit the newer one.
+        pipeline(0, "first", "");
+        pipeline(5, "second", " --dry-run");
+        assert_contains(&pipeline(0, "second", " --force").stdout, "1 created, 1 updated");
+    }
+}
+
+#[test]
+fn a_commit_that_was_skipped_or_is_on_another_branch_is_a_conflict() {
+    let (_server, cli) = start();
+    repository(&cli);
+    clone(&cli, "second", 1);
+    cli.ok(APPLY);
+    // The workspace and its state file are reused.
+    git(&cli, "-C ci fetch --depth=1 origin first");
+    git(&cli, "-C ci checkout FETCH_HEAD");
+    cli.fails(1, "config diff ci/d --source s", "has applied a newer commit");
+    cli.fails(5, APPLY, "has applied a newer commit");
+
+    git(&cli, "-C repo checkout first");
+    commit(&cli, "other", &[("a", "3")]);
+    clone(&cli, "other", 9);
+    cli.fails(5, APPLY, "a commit that the checkout lacks");
+    // A squash merge has the applied files, and continues the history.
+    commit(&cli, "squashed", &[("a", "2"), ("b", "2")]);
+    commit(&cli, "next", &[("a", "4")]);
+    for branch in ["squashed", "next"] {
+        clone(&cli, branch, 9);
+        cli.ok(APPLY);
+    }
+    assert_eq!(cli.get("a -g G"), "4");
+}
+
+#[test]
+fn without_git_files_that_were_replaced_are_a_conflict() {
+    let (_server, cli) = start();
+    cli.put("a -g G", "1");
+    let pipeline = |code, names: &str, flags: &str| {
+        if cli.path("ci").exists() {
+            fs::remove_dir_all(cli.path("ci")).unwrap();
+        }
+        // An empty repository hides one that contains the test's directory.
+        git(&cli, "init ci");
+        names.split(' ').for_each(|name| cli.write(&format!("ci/d/G/{name}"), "1"));
+        cli.exits(code, &format!("{APPLY}{flags}"))
+    };
+    pipeline(0, "a", "");
+    pipeline(0, "a b", "");
+    assert_contains(&pipeline(5, "a", "").stderr, "G/b: this source has applied these files");
+    assert_contains(&pipeline(0, "a", " --revision 3").stdout, "1 deleted");
+    pipeline(5, "a b", "");
+    pipeline(0, "a b", " --revision 4");
+    pipeline(5, "a", " --revision 3");
+    // A working copy that has applied the last version may edit it in any way.
+    pipeline(0, "a b", "");
+    fs::remove_file(cli.path("ci/d/G/b")).unwrap();
+    assert_contains(&cli.ok(APPLY), "1 deleted");
+    cli.write("ci/d/G/b", "1");
+    assert_contains(&cli.ok(APPLY), "1 created");
+}
