@@ -57,7 +57,7 @@ pub struct FormatError(pub Problem);
 pub fn check(of_type: &str, content: &str, deadline: Deadline) -> Result<(), FormatError> {
     let checked = match of_type.trim() {
         "json" => json::check(content),
-        "yaml" => yaml::check(content, deadline, yaml::REPLAYED_MAX),
+        "yaml" => yaml::check(content, deadline),
         "xml" => xml::check(content),
         "html" => html(content),
         "properties" => visit_properties(content, drop),
@@ -66,19 +66,13 @@ pub fn check(of_type: &str, content: &str, deadline: Deadline) -> Result<(), For
     checked.map_err(FormatError)
 }
 
-/// Whether the time of [`check`] is proportional to the length of the content. YAML aliases
-/// multiply it.
-pub fn is_linear(of_type: &str, content: &str) -> bool {
-    of_type.trim() != "yaml" || !yaml::may_have_aliases(content)
-}
-
 /// What a person who writes a content should know. This is more than [`check`] refuses: keys that
 /// are there twice, and TOML, which Nacos takes as free text.
 pub fn problems(of_type: &str, content: &str, deadline: Deadline) -> Vec<Problem> {
     let first = |checked: Result<(), Problem>| checked.err().into_iter().collect();
     match of_type.trim() {
         "json" => first(json::check(content).and_then(|()| json::check_keys(content))),
-        "yaml" => first(yaml::check(content, deadline, yaml::REVIEW_REPLAYED_MAX)),
+        "yaml" => first(yaml::check(content, deadline)),
         "xml" => first(xml::check(content)),
         "html" => first(html(content)),
         "toml" => toml::problems(content),
@@ -145,8 +139,6 @@ mod tests {
     fn a_review_bounds_what_cannot_be_interrupted() {
         let tables: String = (0..5_000).map(|n| format!("k{n}.a.a.a.a.a.a = 1\n")).collect();
         assert!(problems("toml", &tables)[0].why.contains("too large"));
-        let aliases = format!("a: &a [{}]\nb: [{}]", "1,".repeat(2_000), "*a,".repeat(90));
-        assert_eq!((check("yaml", &aliases), problems("yaml", &aliases).len()), (Ok(()), 1));
     }
 
     #[test]
@@ -193,7 +185,7 @@ mod tests {
                 "duplicate key \"é\"\"",
             ),
             ("yaml", "a: 1\n b: 2\n", 2, 3, "mapping values are not allowed"),
-            ("yaml", "a: 1\nb: [1\nc: 2\n", 3, 2, "illegal placement"),
+            ("yaml", "a: 1\nb: [1\nc: 2\n", 3, 2, "expected , or ]"),
             ("yaml", "é: 1\nx:\n  url: a\n  url: b\n", 4, 3, "duplicate key \"url\""),
             ("xml", "<a>\n <é></a></é>", 2, 5, "expected `</é>`"),
             ("xml", "<a>\n  <b>\n", 2, 3, "not closed"),

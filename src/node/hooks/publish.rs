@@ -70,9 +70,7 @@ impl Plugins {
     async fn check(&self, request: &Request) -> Result<(), Refused> {
         let content = request.content.as_deref().unwrap_or_default();
         let of_type = request.addition.get("type").unwrap_or_default();
-        let checked = if content.len() <= CHECKED_AT_ONCE_BYTES
-            && format::is_linear(of_type, content)
-        {
+        let checked = if content.len() <= CHECKED_AT_ONCE_BYTES {
             let check = || format::check(of_type, content, Deadline::after(Duration::from_secs(1)));
             panic::isolate("format", check).map_err(JobError::from)?
         } else {

@@ -1,147 +1,325 @@
-//! Whether a text is YAML, within limits of depth, size and time.
+//! Whether SnakeYAML can load a text, with the options of Spring Boot.
+//!
+//! SnakeYAML reads a dialect of YAML 1.1. The available libraries implement YAML 1.2 or libyaml's
+//! dialect, which differ from it in tabs, indentation, escapes and anchors. So this is a recognizer
+//! of its own. It builds no tree and expands no alias: time and memory are linear in the text.
+
+mod cursor;
+mod scalar;
+mod tokens;
+mod types;
 
 use super::Problem;
 use crate::jobs::Deadline;
-use serde::Deserialize;
-use serde::de::{Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
-use std::cell::Cell;
-use std::fmt;
-use std::io::{self, Read};
+use cursor::{Error, Result};
+use std::collections::{HashMap, HashSet};
+use tokens::{Kind, Tokens};
+use types::{Node, Shape};
 
-/// Nesting of a YAML content.
-const DEPTH_MAX: usize = 128;
+/// Collections around a node: SnakeYAML's limit. It also bounds the recursion.
+const DEPTH_MAX: usize = 50;
 
-/// YAML nodes of a content: one for each two characters of the longest.
-const NODES_MAX: usize = 5 * 1024 * 1024;
+/// Nodes that aliases may repeat. Spring Boot expands them all.
+const REPEATED_MAX: u64 = 10_000_000;
 
-/// Bytes of a YAML content's texts, aliases included.
-const TEXTS_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// Nodes between two checks of the deadline. A shorter content never times out.
+const STEP_NODES: u64 = 65_536;
 
-/// Parser events that aliases may repeat in one document: of a published content, and of a review,
-/// which has less time.
-pub const REPLAYED_MAX: usize = 1_000_000;
-pub const REVIEW_REPLAYED_MAX: usize = 100_000;
-
-/// Bytes that are always parsed, so that a busy host does not fail the check of a short content.
-const UNTIMED_BYTES: usize = 256 * 1024;
-
-/// Bytes that are parsed between two checks of the deadline.
-const STEP_BYTES: usize = 16 * 1024;
-
-/// The parser's input, which fails after the deadline: the parser has no other way to stop.
-struct TimedInput<'a> {
-    content: &'a [u8],
-    offset: &'a Cell<usize>,
-    has_timed_out: &'a Cell<bool>,
-    deadline: Deadline,
-}
-
-impl Read for TimedInput<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let offset = self.offset.get();
-        let rest = &self.content[offset..];
-        if offset >= UNTIMED_BYTES && !rest.is_empty() && self.deadline.has_passed() {
-            self.has_timed_out.set(true);
-            return Err(io::ErrorKind::TimedOut.into());
-        }
-        let count = (&rest[..rest.len().min(STEP_BYTES)]).read(buffer)?;
-        self.offset.set(offset + count);
-        Ok(count)
-    }
-}
-
-/// The top of a YAML document: anything but a text, which nearly every file would be.
-struct Top;
-
-impl<'de> Deserialize<'de> for Top {
-    fn deserialize<D: Deserializer<'de>>(document: D) -> Result<Self, D::Error> {
-        document.deserialize_any(TopVisitor)
-    }
-}
-
-struct TopVisitor;
-
-impl<'de> Visitor<'de> for TopVisitor {
-    type Value = Top;
-
-    fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str("a mapping or a list")
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Top, A::Error> {
-        while map.next_entry::<IgnoredAny, IgnoredAny>()?.is_some() {}
-        Ok(Top)
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Top, A::Error> {
-        while list.next_element::<IgnoredAny>()?.is_some() {}
-        Ok(Top)
-    }
-
-    fn visit_unit<E>(self) -> Result<Top, E> {
-        Ok(Top)
-    }
-}
-
-/// Whether the content may have aliases, which multiply the parser's work.
-pub fn may_have_aliases(content: &str) -> bool {
-    content.contains('&') && content.contains('*')
-}
+const CORE_PREFIX: &str = "tag:yaml.org,2002:";
 
 /// # Errors
 /// The first problem, or the position at which the check timed out.
-pub fn check(content: &str, deadline: Deadline, replayed_max: usize) -> Result<(), Problem> {
-    let mut options = serde_saphyr::options! {
-        budget: serde_saphyr::budget! {
-            max_total_scalar_bytes: TEXTS_BYTES_MAX,
-            max_nodes: NODES_MAX,
-            max_events: 2 * NODES_MAX,
-            max_depth: DEPTH_MAX,
-            flow_nesting_limit: DEPTH_MAX,
-        },
-        with_snippet: false,
-    };
-    // `.inf` and `.nan` are valid YAML.
-    options.non_finite_float_policy = serde_saphyr::NonFiniteFloatPolicy::AsString;
-    options.alias_limits.max_total_replayed_events = replayed_max;
-    let (offset, has_timed_out) = (&Cell::new(0), &Cell::new(false));
-    let mut input = TimedInput { content: content.as_bytes(), offset, has_timed_out, deadline };
-    // The budget applies to each document, so aliases also need the deadline between documents.
-    let has_aliases = may_have_aliases(content);
-    let read = serde_saphyr::read_with_options::<_, Top>(&mut input, options)
-        .enumerate()
-        .take_while(|(index, _)| {
-            let is_late = has_aliases && *index > 0 && deadline.has_passed();
-            has_timed_out.set(has_timed_out.get() || is_late);
-            !is_late
-        })
-        .try_for_each(|(_, document)| document.map(drop));
-    if has_timed_out.get() {
-        let reason = "the format check timed out; the rest of the content was not checked";
-        return Err(Problem::at(content, offset.get(), reason));
+pub fn check(content: &str, deadline: Deadline) -> Result<(), Problem> {
+    let checked = Tokens::new(content).and_then(|tokens| {
+        let (anchors, prefixes) = Default::default();
+        Parser { tokens, anchors, prefixes, depth: 0, nodes: 0, repeated: 0, deadline }.stream()
+    });
+    checked.map_err(|error| Problem::at(content, error.offset, error.reason))
+}
+
+/// Where a node stands, which decides what may start it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Context {
+    Flow,
+    Block,
+    /// In a block mapping, where a list needs no indentation.
+    Mapping,
+}
+
+struct Parser<'a> {
+    tokens: Tokens<'a>,
+    /// `None` while the anchored node is incomplete.
+    anchors: HashMap<&'a str, Option<Node>>,
+    /// By tag handle.
+    prefixes: HashMap<&'a str, &'a str>,
+    depth: usize,
+    nodes: u64,
+    repeated: u64,
+    deadline: Deadline,
+}
+
+/// The entries of a mapping so far.
+struct Mapping {
+    node: Node,
+    keys: HashSet<u64>,
+}
+
+impl Mapping {
+    fn new() -> Self {
+        Self { node: Node::collection(Shape::Mapping { entries: 0 }), keys: HashSet::new() }
     }
-    read.map_err(|error| {
-        let place = error.location();
-        let (line, column) = place.map_or((1, 1), |place| (place.line(), place.column()));
-        let why = match &error {
-            serde_saphyr::Error::DuplicateMappingKey { key: Some(key), .. } => {
-                format!("duplicate key \"{key}\"")
+}
+
+impl<'a> Parser<'a> {
+    fn stream(&mut self) -> Result<()> {
+        use Kind::{Directive, DocumentEnd, DocumentStart, StreamEnd};
+        if !self.tokens.is(&[Directive, DocumentStart, StreamEnd])? {
+            self.document()?;
+        }
+        loop {
+            while self.tokens.skip(DocumentEnd)? {}
+            self.directives()?;
+            if self.tokens.is(&[StreamEnd])? {
+                return Ok(());
             }
-            _ => error.to_string(),
+            self.tokens.expect(DocumentStart, "expected --- or the end; check the indentation")?;
+            if !self.tokens.is(&[Directive, DocumentStart, DocumentEnd, StreamEnd])? {
+                self.document()?;
+            }
+        }
+    }
+
+    fn directives(&mut self) -> Result<()> {
+        let mut has_version = false;
+        while self.tokens.is(&[Kind::Directive])? {
+            let token = self.tokens.next()?;
+            let mut words = token.source[1..].split(' ').filter(|word| !word.is_empty());
+            let [name, first, second] = [(); 3].map(|()| words.next().unwrap_or_default());
+            let is_minor = |minor: &str| minor.len() <= 3 && minor.parse::<u16>().is_ok();
+            let is_valid = match name {
+                "YAML" => {
+                    first.strip_prefix("1.").is_some_and(is_minor)
+                        && (second.is_empty() || second.starts_with('#'))
+                        && !std::mem::replace(&mut has_version, true)
+                }
+                "TAG" => {
+                    let is_handle = first.starts_with('!') && first.ends_with('!');
+                    self.prefixes.insert(first, second);
+                    is_handle && !second.is_empty()
+                }
+                _ => {
+                    token.source[1..].starts_with(cursor::is_word)
+                        && name.chars().all(cursor::is_word)
+                }
+            };
+            if !is_valid {
+                return Err(Error::new(token.offset, "invalid directive"));
+            }
+        }
+        Ok(())
+    }
+
+    /// SnakeYAML also loads a lone scalar, but nearly every text that is not YAML is one.
+    fn document(&mut self) -> Result<()> {
+        let offset = self.tokens.offset()?;
+        let node = self.value(Context::Block)?;
+        self.anchors = HashMap::new();
+        match node.shape {
+            Shape::Scalar => Err(Error::new(offset, "expected a mapping or a list")),
+            _ => Ok(()),
+        }
+    }
+
+    fn value(&mut self, context: Context) -> Result<Node> {
+        let offset = self.tokens.offset()?;
+        let node = self.node(context)?;
+        match node.shape {
+            Shape::MergeKey => Err(Error::new(offset, "<< is only allowed as a key; quote it")),
+            _ => Ok(node),
+        }
+    }
+
+    /// A value, or null if one of `ends` follows.
+    fn optional(&mut self, context: Context, ends: &[Kind]) -> Result<Node> {
+        if self.tokens.is(ends)? { Ok(Node::NULL) } else { self.value(context) }
+    }
+
+    fn node(&mut self, context: Context) -> Result<Node> {
+        let offset = self.tokens.offset()?;
+        self.nodes += 1;
+        if self.nodes.is_multiple_of(STEP_NODES) && self.deadline.has_passed() {
+            let reason = "the format check timed out; the rest of the content was not checked";
+            return Err(Error::new(offset, reason));
+        }
+        if self.tokens.is(&[Kind::Alias])? {
+            return self.alias();
+        }
+        if self.depth > DEPTH_MAX {
+            return Err(Error::new(offset, format!("nested more than {DEPTH_MAX} levels deep")));
+        }
+        let mut anchor = self.tokens.take(Kind::Anchor)?;
+        let tag = self.tokens.take(Kind::Tag)?;
+        if anchor.is_none() {
+            anchor = self.tokens.take(Kind::Anchor)?;
+        }
+        let anchor = anchor.map(|anchor| &anchor.source[1..]);
+        self.anchors.extend(anchor.map(|name| (name, None)));
+        let type_name = tag.as_ref().map(|tag| self.type_name(tag.source));
+        self.depth += 1;
+        let collection = self.collection(context)?;
+        self.depth -= 1;
+        let node = match collection {
+            Some(node) => node.with_type(type_name),
+            None => match self.tokens.take(Kind::Scalar)? {
+                Some(token) => {
+                    Node::scalar(&scalar::text(token.source), token.is_plain(), type_name)
+                }
+                None if anchor.is_some() || tag.is_some() => Node::scalar("", true, type_name),
+                None => return Err(Error::new(offset, "expected a value")),
+            },
         };
-        let why = why.split(" at line ").next().unwrap_or_default().to_owned();
-        Problem { line: line as usize, column: column as usize, why }
-    })
+        let node = node.map_err(|reason| Error::new(offset, reason))?;
+        // An anchor of the same name inside the node has replaced this one.
+        if let Some(slot) = anchor.and_then(|name| self.anchors.get_mut(name)) {
+            slot.get_or_insert(node);
+        }
+        Ok(node)
+    }
+
+    fn alias(&mut self) -> Result<Node> {
+        let token = self.tokens.next()?;
+        let reason = match self.anchors.get(&token.source[1..]) {
+            None => "undefined alias; quote a value that starts with *".to_owned(),
+            Some(None) => "the alias refers to a node that contains it".to_owned(),
+            Some(Some(node)) if self.repeated + node.size > REPEATED_MAX => {
+                format!("aliases repeat more than {REPEATED_MAX} nodes")
+            }
+            Some(Some(node)) => {
+                self.repeated += node.size;
+                return Ok(*node);
+            }
+        };
+        Err(Error::new(token.offset, reason))
+    }
+
+    /// The type that a tag names: `!` for none, and empty if it is not a standard one.
+    fn type_name(&self, tag: &'a str) -> &'static str {
+        let (handle, suffix) = match tag.strip_prefix("!<").and_then(|it| it.strip_suffix('>')) {
+            Some(verbatim) => ("", verbatim),
+            None if tag == "!" => return "!",
+            None => tag.split_at(tag[1..].find('!').map_or(1, |end| end + 2)),
+        };
+        let default = match handle {
+            "" => "",
+            "!!" => CORE_PREFIX,
+            _ => "!",
+        };
+        let prefix = self.prefixes.get(handle).unwrap_or(&default);
+        let is_named = |name: &&str| {
+            prefix.bytes().chain(suffix.bytes()).eq(CORE_PREFIX.bytes().chain(name.bytes()))
+        };
+        types::NAMES.into_iter().find(is_named).unwrap_or_default()
+    }
+
+    fn collection(&mut self, context: Context) -> Result<Option<Node>> {
+        Ok(Some(if context == Context::Mapping && self.tokens.is(&[Kind::Item])? {
+            self.block_list(&[Kind::Item, Kind::Key, Kind::Value, Kind::BlockEnd])?
+        } else if context != Context::Flow && self.tokens.skip(Kind::BlockList)? {
+            let list = self.block_list(&[Kind::Item, Kind::BlockEnd])?;
+            self.tokens.expect(Kind::BlockEnd, "expected a list item; check the indentation")?;
+            list
+        } else if context != Context::Flow && self.tokens.skip(Kind::BlockMapping)? {
+            self.block_mapping()?
+        } else if self.tokens.skip(Kind::ListStart)? {
+            self.flow_list()?
+        } else if self.tokens.skip(Kind::MappingStart)? {
+            self.flow_mapping()?
+        } else {
+            return Ok(None);
+        }))
+    }
+
+    fn block_list(&mut self, ends: &[Kind]) -> Result<Node> {
+        let mut list = Node::collection(Shape::EMPTY_LIST);
+        while self.tokens.skip(Kind::Item)? {
+            list.add_item(self.optional(Context::Block, ends)?);
+        }
+        Ok(list)
+    }
+
+    fn block_mapping(&mut self) -> Result<Node> {
+        let mut mapping = Mapping::new();
+        while self.tokens.skip(Kind::Key)? {
+            self.entry(&mut mapping, Context::Mapping, &[Kind::Key, Kind::Value, Kind::BlockEnd])?;
+        }
+        self.tokens.expect(Kind::BlockEnd, "expected a key; check the indentation and quotes")?;
+        Ok(mapping.node)
+    }
+
+    fn flow_list(&mut self) -> Result<Node> {
+        let mut list = Node::collection(Shape::EMPTY_LIST);
+        while !self.tokens.is(&[Kind::ListEnd])? {
+            if self.tokens.skip(Kind::Key)? {
+                let mut pair = Mapping::new();
+                self.depth += 1;
+                self.entry(&mut pair, Context::Flow, &[Kind::Value, Kind::Comma, Kind::ListEnd])?;
+                self.depth -= 1;
+                list.add_item(pair.node);
+            } else {
+                list.add_item(self.value(Context::Flow)?);
+            }
+            if !self.tokens.skip(Kind::Comma)? {
+                break;
+            }
+        }
+        self.tokens.expect(Kind::ListEnd, "expected , or ]")?;
+        Ok(list)
+    }
+
+    fn flow_mapping(&mut self) -> Result<Node> {
+        let mut mapping = Mapping::new();
+        while !self.tokens.is(&[Kind::MappingEnd])? {
+            if self.tokens.skip(Kind::Key)? {
+                let ends = [Kind::Value, Kind::Comma, Kind::MappingEnd];
+                self.entry(&mut mapping, Context::Flow, &ends)?;
+            } else {
+                let (position, key) = (self.tokens.position()?, self.node(Context::Flow)?);
+                mapping.add(position, key, Node::NULL)?;
+            }
+            if !self.tokens.skip(Kind::Comma)? {
+                break;
+            }
+        }
+        self.tokens.expect(Kind::MappingEnd, "expected , or }")?;
+        Ok(mapping.node)
+    }
+
+    /// A key and its value. Either is null if one of `ends` follows.
+    fn entry(&mut self, mapping: &mut Mapping, context: Context, ends: &[Kind]) -> Result<()> {
+        let position = self.tokens.position()?;
+        let key = if self.tokens.is(ends)? { Node::NULL } else { self.node(context)? };
+        // In a block, SnakeYAML accepts a scalar without the colon after an explicit key.
+        let has_value = self.tokens.skip(Kind::Value)?
+            || (context == Context::Mapping && self.tokens.is(&[Kind::Scalar])?);
+        let value = if has_value { self.optional(context, ends)? } else { Node::NULL };
+        mapping.add(position, key, value)
+    }
+}
+
+impl Mapping {
+    /// `offset` and `source` are those of the key's first token.
+    fn add(&mut self, (offset, source): (usize, &str), key: Node, value: Node) -> Result<()> {
+        if key.shape == Shape::MergeKey && !value.is_mergeable() {
+            return Err(Error::new(offset, "expected a mapping or a list of mappings after <<"));
+        }
+        if key.shape != Shape::MergeKey && !self.keys.insert(key.fingerprint) {
+            let name = source.trim_matches(['"', '\'']);
+            return Err(Error::new(offset, format!("duplicate key \"{name:.256}\"")));
+        }
+        self.node.add_entry(key, value);
+        Ok(())
+    }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use std::time::Duration;
-
-    #[test]
-    fn non_finite_floats_are_valid() {
-        let deadline = Deadline::after(Duration::from_secs(60));
-        assert!(check("a: .inf\nb: [-.inf, .nan]\n", deadline, REPLAYED_MAX).is_ok());
-    }
-}
+mod tests;

@@ -1,0 +1,320 @@
+//! Splits a YAML text into tokens, and turns its indentation into the starts and ends of blocks.
+
+use super::cursor::{self, Cursor, END, Error, Result, ends_line, is_break, is_separator};
+use super::scalar;
+use std::collections::VecDeque;
+
+/// Characters from the start of a key to its colon. This also bounds the lookahead.
+const KEY_CHARS_MAX: usize = 1_024;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    Directive,
+    DocumentStart,
+    DocumentEnd,
+    StreamEnd,
+    BlockList,
+    BlockMapping,
+    BlockEnd,
+    ListStart,
+    ListEnd,
+    MappingStart,
+    MappingEnd,
+    Comma,
+    /// `-`.
+    Item,
+    /// `?`, or the start of a key without it.
+    Key,
+    /// `:`.
+    Value,
+    Alias,
+    Anchor,
+    Tag,
+    Scalar,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct Token<'a> {
+    pub kind: Kind,
+    pub offset: usize,
+    pub source: &'a str,
+}
+
+impl Token<'_> {
+    pub fn is_plain(&self) -> bool {
+        !self.source.starts_with(['"', '\'', '|', '>'])
+    }
+}
+
+/// The start of a node that is a key if a colon follows on its line.
+struct Candidate<'a> {
+    start: Cursor<'a>,
+    /// The number of tokens before it.
+    number: usize,
+    brackets: usize,
+    /// It is indented like its siblings, so it cannot be anything else.
+    is_required: bool,
+}
+
+impl Candidate<'_> {
+    fn discard(self) -> Result<()> {
+        match self.is_required {
+            true => Err(self.start.error("expected a key, followed by a colon and a space")),
+            false => Ok(()),
+        }
+    }
+}
+
+pub struct Tokens<'a> {
+    cursor: Cursor<'a>,
+    queue: VecDeque<Token<'a>>,
+    /// The number of tokens that have left the queue.
+    taken: usize,
+    /// At most one for each level of brackets, outermost first.
+    candidates: VecDeque<Candidate<'a>>,
+    /// The columns of the open blocks.
+    indents: Vec<isize>,
+    /// The number of open brackets. Indentation has no meaning inside them.
+    brackets: usize,
+    may_start_key: bool,
+}
+
+impl<'a> Tokens<'a> {
+    pub fn new(text: &'a str) -> Result<Self> {
+        if let Some((offset, char)) = text.char_indices().find(|it| !cursor::is_printable(it.1)) {
+            let reason = format!("the character U+{:04X} is not allowed", u32::from(char));
+            return Err(Error::new(offset, reason));
+        }
+        let (cursor, (queue, candidates, indents)) = (Cursor::new(text), Default::default());
+        Ok(Self { cursor, queue, taken: 0, candidates, indents, brackets: 0, may_start_key: true })
+    }
+
+    fn peek(&mut self) -> Result<Token<'a>> {
+        loop {
+            let is_undecided = self.candidates.front().is_some_and(|it| it.number == self.taken);
+            match self.queue.front() {
+                Some(token) if !is_undecided => return Ok(*token),
+                _ => self.scan()?,
+            }
+        }
+    }
+
+    pub fn next(&mut self) -> Result<Token<'a>> {
+        let token = self.peek()?;
+        self.queue.pop_front();
+        self.taken += 1;
+        Ok(token)
+    }
+
+    pub fn offset(&mut self) -> Result<usize> {
+        Ok(self.peek()?.offset)
+    }
+
+    /// The offset and the source of the next token.
+    pub fn position(&mut self) -> Result<(usize, &'a str)> {
+        self.peek().map(|token| (token.offset, token.source))
+    }
+
+    pub fn is(&mut self, kinds: &[Kind]) -> Result<bool> {
+        Ok(kinds.contains(&self.peek()?.kind))
+    }
+
+    pub fn take(&mut self, kind: Kind) -> Result<Option<Token<'a>>> {
+        self.is(&[kind])?.then(|| self.next()).transpose()
+    }
+
+    pub fn skip(&mut self, kind: Kind) -> Result<bool> {
+        Ok(self.take(kind)?.is_some())
+    }
+
+    pub fn expect(&mut self, kind: Kind, reason: &str) -> Result<()> {
+        if self.skip(kind)? { Ok(()) } else { Err(Error::new(self.offset()?, reason)) }
+    }
+
+    /// Queues the next token, and those that it implies.
+    fn scan(&mut self) -> Result<()> {
+        self.cursor.skip_comment();
+        while is_break(self.cursor.peek()) {
+            self.cursor.advance();
+            self.cursor.skip_comment();
+            self.may_start_key |= self.brackets == 0;
+        }
+        let start = self.cursor;
+        while self.candidates.front().is_some_and(|Candidate { start: key, .. }| {
+            key.line != start.line || start.index - key.index > KEY_CHARS_MAX
+        }) {
+            self.candidates.pop_front().map_or(Ok(()), Candidate::discard)?;
+        }
+        self.close_blocks(start.column);
+        let kind = self.classify()?;
+        self.track_structure(kind)?;
+        let source = self.read(kind)?;
+        self.queue.push_back(Token { kind, offset: start.offset, source });
+        Ok(())
+    }
+
+    fn classify(&self) -> Result<Kind> {
+        let (cursor, is_in_flow) = (&self.cursor, self.brackets > 0);
+        let is_alone = is_separator(cursor.peek_at(1));
+        Ok(match cursor.peek() {
+            END => Kind::StreamEnd,
+            '%' if cursor.column == 0 => Kind::Directive,
+            '-' if cursor.is_at_marker("---") => Kind::DocumentStart,
+            '.' if cursor.is_at_marker("...") => Kind::DocumentEnd,
+            '-' if is_alone => Kind::Item,
+            '?' if is_alone || is_in_flow => Kind::Key,
+            ':' if is_alone || is_in_flow => Kind::Value,
+            '[' => Kind::ListStart,
+            ']' => Kind::ListEnd,
+            '{' => Kind::MappingStart,
+            '}' => Kind::MappingEnd,
+            ',' => Kind::Comma,
+            '*' => Kind::Alias,
+            '&' => Kind::Anchor,
+            '!' => Kind::Tag,
+            '|' | '>' if !is_in_flow => Kind::Scalar,
+            char @ ('\t' | '%' | '@' | '`' | '|' | '>') => {
+                return Err(cursor.error(&format!("a value that starts with {char} needs quotes")));
+            }
+            _ => Kind::Scalar,
+        })
+    }
+
+    /// Updates the keys, blocks and brackets for a token that starts at the cursor.
+    fn track_structure(&mut self, kind: Kind) -> Result<()> {
+        let is_in_block = self.brackets == 0;
+        self.may_start_key = match kind {
+            Kind::Directive | Kind::DocumentStart | Kind::DocumentEnd | Kind::StreamEnd => {
+                self.close_blocks(-1);
+                self.candidates.drain(..).try_for_each(Candidate::discard)?;
+                false
+            }
+            Kind::ListStart | Kind::MappingStart => {
+                self.add_candidate()?;
+                self.brackets += 1;
+                true
+            }
+            Kind::ListEnd | Kind::MappingEnd => {
+                self.discard_candidate()?;
+                self.brackets = self.brackets.saturating_sub(1);
+                false
+            }
+            Kind::Item => {
+                self.start_entry(Kind::BlockList, "list items are not allowed here")?;
+                true
+            }
+            Kind::Key => {
+                self.start_entry(Kind::BlockMapping, "mapping keys are not allowed here")?;
+                is_in_block
+            }
+            Kind::Value => {
+                if let Some(Candidate { start, number, .. }) = self.take_candidate() {
+                    let key = Token { kind: Kind::Key, offset: start.offset, source: "" };
+                    self.queue.insert(number - self.taken, key);
+                    self.open_block(Kind::BlockMapping, start, number - self.taken);
+                    false
+                } else {
+                    self.start_entry(Kind::BlockMapping, "mapping values are not allowed here")?;
+                    is_in_block
+                }
+            }
+            _ if matches!(self.cursor.peek(), ',' | '|' | '>') => {
+                self.discard_candidate()?;
+                true
+            }
+            _ => {
+                self.add_candidate()?;
+                false
+            }
+        };
+        Ok(())
+    }
+
+    /// Moves past a token, and returns its source.
+    fn read(&mut self, kind: Kind) -> Result<&'a str> {
+        let (indent, start) = (self.indent(), self.cursor);
+        let cursor = &mut self.cursor;
+        match (kind, cursor.peek()) {
+            (Kind::Directive, _) => _ = cursor.skip_while(|char| !is_break(char)),
+            (Kind::DocumentStart | Kind::DocumentEnd, _) => {
+                _ = cursor.skip_while(|it| !is_separator(it))
+            }
+            (Kind::Alias | Kind::Anchor, sign) => {
+                cursor.advance();
+                let name = cursor.skip_while(|it| !is_separator(it) && !":,[]{}/.*&".contains(it));
+                let next = cursor.peek();
+                if name.is_empty() || !(is_separator(next) || ":,]}".contains(next)) {
+                    let reason =
+                        format!("invalid anchor name; quote a value that starts with {sign}");
+                    return Err(start.error(&reason));
+                }
+            }
+            (Kind::Tag, _) => {
+                let tag = cursor.skip_while(|char| !is_separator(char));
+                if tag != "!" && !ends_line(cursor.peek()) && cursor.peek() != ' ' {
+                    return Err(cursor.error("expected a space"));
+                }
+            }
+            (Kind::Scalar, '"' | '\'') => scalar::quoted(cursor)?,
+            (Kind::Scalar, '|' | '>') => scalar::block(cursor, indent)?,
+            (Kind::Scalar, _) => {
+                let source = scalar::plain(cursor, indent, self.brackets > 0);
+                self.may_start_key = cursor.since(start.offset + source.len()).contains(is_break);
+                return Ok(source);
+            }
+            _ => _ = cursor.advance(),
+        }
+        Ok(cursor.since(start.offset))
+    }
+
+    fn indent(&self) -> isize {
+        self.indents.last().copied().unwrap_or(-1)
+    }
+
+    /// Opens a block at `start` if that is indented further; `index` is its place in the queue.
+    fn open_block(&mut self, kind: Kind, start: Cursor<'a>, index: usize) {
+        if self.brackets == 0 && start.column > self.indent() {
+            self.indents.push(start.column);
+            self.queue.insert(index, Token { kind, offset: start.offset, source: "" });
+        }
+    }
+
+    fn close_blocks(&mut self, column: isize) {
+        while self.brackets == 0 && self.indent() > column {
+            self.indents.pop();
+            let offset = self.cursor.offset;
+            self.queue.push_back(Token { kind: Kind::BlockEnd, offset, source: "" });
+        }
+    }
+
+    /// Handles an indicator that starts an entry of a `block`.
+    fn start_entry(&mut self, block: Kind, reason: &str) -> Result<()> {
+        if self.brackets == 0 && !self.may_start_key {
+            return Err(self.cursor.error(reason));
+        }
+        self.open_block(block, self.cursor, self.queue.len());
+        self.discard_candidate()
+    }
+
+    fn add_candidate(&mut self) -> Result<()> {
+        let (start, brackets) = (self.cursor, self.brackets);
+        let is_required = brackets == 0 && start.column == self.indent();
+        if self.may_start_key {
+            self.discard_candidate()?;
+            let number = self.taken + self.queue.len();
+            self.candidates.push_back(Candidate { start, number, brackets, is_required });
+        } else if is_required {
+            return Err(start.error("a key must start on a new line"));
+        }
+        Ok(())
+    }
+
+    fn take_candidate(&mut self) -> Option<Candidate<'a>> {
+        let is_current = self.candidates.back()?.brackets == self.brackets;
+        if is_current { self.candidates.pop_back() } else { None }
+    }
+
+    fn discard_candidate(&mut self) -> Result<()> {
+        self.take_candidate().map_or(Ok(()), Candidate::discard)
+    }
+}
