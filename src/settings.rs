@@ -5,6 +5,7 @@ use crate::settings::source::{Layers, NOT_SHOWN, Origin, Refusal};
 use inventory::{Ignored, Inventory};
 use keys::{Key, Shape};
 use nacre_node::hooks::Plugins;
+use nacre_proto::list;
 use nacre_runtime::engine::Kind;
 use nacre_shards::config::function_mode::{FunctionMode, Module};
 use nacre_shards::health::policy::Network;
@@ -498,14 +499,16 @@ impl Reader<'_> {
     }
 
     fn hosts(&mut self) -> Vec<String> {
-        let (value, _) = self.text(&keys::HTTP_HOSTS);
-        let names = value.split(',').map(|name| name.trim().to_ascii_lowercase());
-        names.filter(|name| !name.is_empty()).collect()
+        let (key, (value, _)) = (keys::HTTP_HOSTS.name, self.text(&keys::HTTP_HOSTS));
+        for entry in list::words(&value).filter(|entry| entry.contains([':', '/', '*'])) {
+            self.warnings.push(format!("{key}: {entry:?} is ignored; expected only a host name"));
+        }
+        list::words(&value).map(str::to_ascii_lowercase).collect()
     }
 
     fn proxies(&mut self) -> Vec<IpAddr> {
         let (value, origin) = self.text(&keys::TRUSTED_PROXIES);
-        let parts = value.split(',').map(str::trim).filter(|part| !part.is_empty());
+        let parts = list::words(&value);
         match parts.map(|part| part.parse().map(|ip: IpAddr| ip.to_canonical())).collect() {
             Ok(proxies) => proxies,
             Err(error) => {
@@ -519,7 +522,7 @@ impl Reader<'_> {
 
     fn probe_targets(&mut self) -> Vec<Network> {
         let (value, origin) = self.text(&keys::PROBE_TARGETS);
-        let parts = value.split(',').map(str::trim).filter(|part| !part.is_empty());
+        let parts = list::words(&value);
         match parts.map(|part| Network::parse(part).ok_or(part)).collect() {
             Ok(targets) => targets,
             Err(part) => {
@@ -618,7 +621,7 @@ impl Reader<'_> {
             return None;
         }
         let mut found = Vec::new();
-        for part in value.split(',').map(str::trim).filter(|part| !part.is_empty()) {
+        for part in list::words(&value) {
             let before = found.len();
             for ip in resolve(part) {
                 let address = SocketAddr::new(ip, port);
@@ -730,7 +733,7 @@ pub(super) fn resolve(name: &str) -> Vec<IpAddr> {
 /// Parses `0,1`, `0-3` or `0,2-3`: ascending, without duplicates, at most [`CORES_MAX`].
 fn cpu_list(text: &str) -> Option<Vec<u16>> {
     let mut list: Vec<u16> = Vec::new();
-    for part in text.split(',') {
+    for part in text.split([',', '，']) {
         let (first, last) = part.split_once('-').unwrap_or((part, part));
         let (first, last): (u16, u16) = (first.trim().parse().ok()?, last.trim().parse().ok()?);
         if last < first || usize::from(last - first) >= CORES_MAX {

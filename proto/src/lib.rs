@@ -7,6 +7,7 @@
 //! * [`open_api`], [`health`]: JSON inside HTTP parameters; [`long_poll`]: request and response
 //!   bodies of long polls.
 //! * [`text`]: the value types of requests, read as leniently as Jackson reads them.
+//! * [`list`]: lists that people type.
 //! * [`json`]: writes strings, integers and doubles as Nacos does.
 //! * [`standard`]: gRPC's own health and reflection services; [`xds`]: what proxies ask for.
 //! * [`services`]: what policy services and key services of the operator are asked.
@@ -27,6 +28,7 @@ mod generated;
 pub mod health;
 pub mod json;
 pub mod link;
+pub mod list;
 pub mod lock;
 pub mod long_poll;
 pub mod naming;

@@ -136,6 +136,7 @@ pub fn metadata(text: &str) -> Option<Pairs<'_>> {
     json_object(text).or_else(|| {
         let pairs = text.split(',').map(|item| {
             let (key, value) = item.split_once('=')?;
+            let (key, value) = (key.trim(), value.trim());
             let fits = !key.is_empty() && !value.is_empty() && !value.contains('=');
             fits.then(|| (key.into(), value.into()))
         });

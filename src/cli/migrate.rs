@@ -15,6 +15,7 @@ use nacre_migrate::side::{PUBLIC, Side};
 use nacre_migrate::source::{Archive, Source};
 use nacre_migrate::state::{StateDirectory, StateError};
 use nacre_migrate::users::Node;
+use nacre_proto::list;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::process::signals::Signals;
 use std::fs;
@@ -212,7 +213,8 @@ fn import(
 ) -> Result<(String, u8), Error> {
     let clock = Epoch::now();
     let limits = Limits { connections: usize::from(command.jobs), within: IMPORT_WITHIN };
-    let namespaces = command.namespace.iter().map(|id| id.trim().to_owned());
+    let namespaces =
+        command.namespace.iter().flat_map(|ids| list::words_or_all(ids)).map(str::to_owned);
     let choices = Choices {
         policy: command.conflict.into(),
         dry_run: command.dry_run,

@@ -15,6 +15,7 @@ use nacre_api::local_admin::{
 };
 use nacre_auth::password::{self, Password};
 use nacre_node::telemetry::tuning;
+use nacre_proto::list;
 use nacre_runtime::clock;
 use nacre_runtime::process::failure::Failure;
 use nacre_storage::at_rest::Kms;
@@ -62,7 +63,7 @@ pub fn run(
             let (page, settled) = tuning::page(&tuning::Facts::of_this_host(), &aim);
             Ok((page, u8::from(!settled)))
         }
-        Tool::Tls { directory, names } => certificates(directory, names),
+        Tool::Tls { directory, names } => certificates(directory, &words(names)),
         #[cfg(feature = "migrate")]
         Tool::Migration(migration) => {
             let data = load::data_directory(command, environment.clone())?;
@@ -94,6 +95,11 @@ pub fn run(
     let (text, exit) = said.map_err(|refusal| Failure::new(refusal.exit, refusal.text))?;
     print!("{}", nacre_runtime::escape::output(&text));
     Ok(ExitCode::from(exit))
+}
+
+/// The values of a repeatable flag, each of which may be a list.
+fn words(values: &[String]) -> Vec<String> {
+    values.iter().flat_map(|value| list::words_or_all(value)).map(str::to_owned).collect()
 }
 
 /// Makes certificates, and writes them to a new directory.
@@ -193,7 +199,7 @@ fn of_a_node(
             Ok((shown(*json, &told, || trace::text(&parts, &head)), exit))
         }
         AboutNode::Events { namespaces, kinds, after, json } => {
-            let (namespaces, kinds) = (namespaces.clone(), kinds.clone());
+            let (namespaces, kinds) = (words(namespaces), kinds.clone());
             followed(path, Watched { namespaces, kinds, resume: after.clone() }, *json)
         }
         AboutNode::User { what } => managed(path, what),

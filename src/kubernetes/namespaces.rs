@@ -1,6 +1,7 @@
 //! Which namespace of nacre belongs to a namespace of Kubernetes.
 
 use super::limits::NAMESPACES_MAX;
+use nacre_proto::list;
 use std::collections::BTreeMap;
 
 /// As in `shop, staging=test, *=public`.
@@ -41,7 +42,7 @@ impl Namespaces {
     /// An entry is invalid or repeated, or there are too many.
     pub fn parse(text: &str) -> Result<Self, NamespacesError> {
         let mut all = Self { named: BTreeMap::new(), others: Others::None };
-        for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
+        for part in list::entries(text) {
             let (from, to) = part.split_once('=').unwrap_or((part, part));
             let (from, to) = (from.trim(), to.trim());
             let is_twice = match from {

@@ -6,6 +6,7 @@ use super::configs::Place;
 use super::configurations::md5;
 use super::limits::DELETIONS_MAX;
 use super::objects::Strategy;
+use nacre_proto::list;
 use nacre_reconcile::{Conflict, Decision, Observation, Replica};
 use std::collections::BTreeMap;
 
@@ -134,8 +135,8 @@ pub fn apply_resolutions(items: &mut [Item], annotations: &BTreeMap<String, Stri
     for item in items.iter_mut().filter(|item| item.is_conflict() || item.is_paused()) {
         let (own, all) = (token([&*item]), if item.is_paused() { &deletions } else { &conflicts });
         let is_chosen = |name: &str| {
-            let mut tokens = annotations.get(name).into_iter().flat_map(|value| value.split(','));
-            tokens.any(|given| given.trim() == own || given.trim() == all)
+            let mut tokens = annotations.get(name).into_iter().flat_map(|value| list::words(value));
+            tokens.any(|given| given == own || given == all)
         };
         let target = match (is_chosen(USE_KUBERNETES), is_chosen(USE_NACRE)) {
             (true, false) => Replica::Local,

@@ -391,6 +391,7 @@ impl Side {
         let rule: Value = serde_json::from_str(&text(&value, &["grayRule"])).unwrap_or_default();
         let addresses = rule["expr"].as_str().map(str::to_owned);
         let addresses = addresses.unwrap_or_else(|| text(&value, &["betaIps"]));
+        let addresses = nacre_proto::list::words(&addresses).collect::<Vec<_>>().join(",");
         if addresses.is_empty() {
             return Ok(None);
         }

@@ -6,6 +6,7 @@ use crate::explain::{AUTHENTICATION_REQUIRED, TOKEN_REJECTED};
 use crate::http::{Fault, Http, Limits, Login, Method, Pair};
 use crate::output::{Output, note};
 use crate::variable::{self, Environment};
+use nacre_proto::list;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::escape;
 use nacre_shards::key::PUBLIC;
@@ -82,7 +83,7 @@ impl Client {
         let context_path = options.context_path.as_deref().or(get(variable::CONTEXT_PATH));
         let ca_file = options.ca_file.as_deref().or(get(variable::CA_FILE).map(Path::new));
         let parse = |address| endpoint(address, context_path, ca_file.is_some());
-        let endpoints = addresses.split(',').map(parse).collect::<Result<Vec<_>, _>>();
+        let endpoints = list::words_or_all(addresses).map(parse).collect::<Result<Vec<_>, _>>();
         let endpoints = endpoints
             .map_err(|reason| Error::Input(format!("invalid server address: {reason}")))?;
         let is_tls = |endpoint: &Endpoint| endpoint.scheme == "https";

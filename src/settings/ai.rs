@@ -2,6 +2,7 @@
 
 use super::{Reader, Settings};
 use crate::settings::keys::{self, Key};
+use nacre_proto::list;
 use nacre_shards::config::function_mode::FunctionMode;
 use nacre_shards::health::policy::Network;
 use nacre_transport::outbound::Endpoint;
@@ -68,7 +69,7 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Option<AiSet
 fn allowed_addresses(reader: &mut Reader<'_>) -> Vec<String> {
     let key = &keys::AI_TOOL_IMPORT_ALLOWED;
     let (value, origin) = reader.text(key);
-    let entries = || value.split(',').map(str::trim).filter(|entry| !entry.is_empty());
+    let entries = || list::words(&value);
     if let Some(entry) = entries().find(|entry| Network::parse(entry).is_none()) {
         let reason = format!("invalid entry '{entry}'; allowed: {}", key.shape.allowed());
         reader.refuse(key, &value, origin, reason);

@@ -4,6 +4,7 @@ use super::{Reader, Settings, resolve};
 use crate::settings::keys::{self, Key};
 use nacre_dns::Zone;
 use nacre_dns::limits::{UPSTREAM_TIMEOUT, UPSTREAMS_MAX};
+use nacre_proto::list;
 use nacre_shards::health::policy::Network;
 use nacre_shards::naming::labels::LABEL_BYTES_MAX;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -105,7 +106,7 @@ fn zone(reader: &mut Reader<'_>) -> Option<Zone> {
 /// The parts of a list; a wrong one is refused.
 fn list<T>(reader: &mut Reader<'_>, key: &Key, read: impl Fn(&str) -> Option<T>) -> Vec<T> {
     let (value, origin) = reader.text(key);
-    let parts = value.split(',').map(str::trim).filter(|part| !part.is_empty());
+    let parts = list::words(&value);
     match parts.map(|part| read(part).ok_or(part)).collect() {
         Ok(list) => list,
         Err(part) => {
@@ -157,7 +158,7 @@ fn upstreams(reader: &mut Reader<'_>, listen: &[SocketAddr]) -> Vec<SocketAddr> 
     if reader.flag(&keys::DNS_FORWARD) {
         key = &keys::DNS_FORWARD_SERVERS;
         let servers = reader.text(key).0;
-        for part in servers.split(',').map(str::trim).filter(|part| !part.is_empty()) {
+        for part in list::words(&servers) {
             match read_host(part).unwrap_or_default().split_first() {
                 Some((first, others)) => {
                     upstreams.push(*first);

@@ -4,6 +4,7 @@ use super::Reader;
 use crate::settings::keys;
 use nacre_auth::ext_authz::{Address, Rules};
 use nacre_auth::limits::POLICY_NAMESPACES_MAX;
+use nacre_proto::list;
 use std::time::Duration;
 
 pub(super) fn read(reader: &mut Reader<'_>) -> Option<Rules> {
@@ -37,7 +38,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<Rules> {
 fn namespaces(reader: &mut Reader<'_>, is_nowhere: bool) -> Vec<String> {
     let key = &keys::EXT_AUTHZ_NAMESPACES;
     let (text, origin) = reader.text(key);
-    let names = text.split(',').map(str::trim).filter(|name| !name.is_empty());
+    let names = list::words(&text);
     let names: Vec<String> = names.map(str::to_owned).collect();
     let why = match (is_nowhere, names.len()) {
         (true, 0) => return names,

@@ -4,6 +4,7 @@ use super::keys::{self, Key};
 use super::{Reader, Settings, auth};
 use nacre_auth::ldap::{LdapConfig, Server};
 use nacre_auth::password::Password;
+use nacre_proto::list;
 use std::time::Duration;
 
 /// Stands for the user name in a DN template.
@@ -33,7 +34,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> LdapConfig {
 /// URLs that are separated by spaces, as in Java, or by commas.
 fn servers(reader: &mut Reader<'_>, key: &Key) -> Vec<Server> {
     let (urls, origin) = reader.text(key);
-    let listed = urls.split(|it: char| it == ',' || it.is_whitespace()).filter(|it| !it.is_empty());
+    let listed = list::words(&urls);
     let servers: Option<Vec<_>> = listed.map(Server::parse).collect();
     servers.filter(|servers| servers.is_empty() == urls.is_empty()).unwrap_or_else(|| {
         let why = "invalid URL; allowed: URLs such as ldap://localhost:389 or \

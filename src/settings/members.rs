@@ -21,7 +21,7 @@ pub struct MemberError(String);
 pub fn parse(text: &str) -> Result<BTreeSet<String>, MemberError> {
     let lines = text.split(['\n', '\r']).filter_map(|line| line.split('#').next());
     // Docker keeps the quotes of a value in an env file.
-    let is_separator = |character| is_unseen(character) || ",;，；\"'".contains(character);
+    let is_separator = |character| is_unseen(character) || ",;，；、\"'".contains(character);
     let entries = lines.flat_map(|line| line.split(is_separator));
     entries.filter(|entry| !entry.is_empty()).map(member).collect()
 }

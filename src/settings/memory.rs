@@ -2,6 +2,7 @@
 
 use super::Reader;
 use super::keys::{self, Key};
+use nacre_proto::list;
 use nacre_shards::budget::quota::{Quota, Quotas};
 
 /// Below this, a node cannot write a checkpoint of the largest config.
@@ -54,7 +55,7 @@ fn size(text: &str) -> Option<u64> {
 /// A list of `namespace=limit`. `*`, or no namespace, sets the default.
 fn quota(text: &str, limit: impl Fn(&str) -> Option<u64>) -> Option<Quota> {
     let mut quota = Quota::default();
-    for item in text.split(',').map(str::trim).filter(|item| !item.is_empty()) {
+    for item in list::entries(text) {
         let (namespace, value) = item.split_once('=').unwrap_or(("*", item));
         let value = match value.trim() {
             "unlimited" => None,

@@ -5,6 +5,7 @@ use super::{Reader, Settings};
 use crate::settings::keys::{self, Key};
 use nacre_auth::oidc::{Algorithm, Rules};
 use nacre_auth::password::Password;
+use nacre_proto::list;
 use nacre_transport::outbound::Endpoint;
 
 /// The end of the path that browsers come back to.
@@ -62,7 +63,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<Rules> {
 
 /// The parts of a list with commas.
 fn listed(text: &str) -> Vec<String> {
-    text.split(',').map(str::trim).filter(|part| !part.is_empty()).map(str::to_owned).collect()
+    list::entries(text).map(str::to_owned).collect()
 }
 
 /// A whole address that also passes `is_good`.

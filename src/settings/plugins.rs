@@ -5,6 +5,7 @@ use crate::settings::keys;
 use crate::settings::source::NOT_SHOWN;
 use nacre_node::hooks::Plugins;
 use nacre_node::hooks::webhook::{Address, Format, Secret, Settings as Webhook};
+use nacre_proto::list;
 use std::path::{Path, PathBuf};
 
 /// The values of Nacos' `ConfigType`.
@@ -41,11 +42,11 @@ fn imported_types(reader: &mut Reader<'_>) -> Option<Vec<String>> {
     }
     let (value, origin) = reader.text(&keys::WHITELIST_TYPES);
     let meant = |name: &str| {
-        let name = name.trim().trim_start_matches('.').to_ascii_lowercase();
+        let name = name.trim_start_matches('.').to_ascii_lowercase();
         let ending = ENDINGS.iter().find(|(ending, _)| *ending == name);
         ending.map_or(name, |(_, of_type)| (*of_type).to_owned())
     };
-    let types: Vec<_> = value.split(',').map(meant).filter(|name| !name.is_empty()).collect();
+    let types: Vec<_> = list::words(&value).map(meant).filter(|name| !name.is_empty()).collect();
     if let Some(unknown) = types.iter().find(|name| !TYPES.contains(&name.as_str())) {
         let why = format!("invalid config type '{unknown}'; allowed: {}", TYPES.join(", "));
         reader.refuse(&keys::WHITELIST_TYPES, &value, origin, why);

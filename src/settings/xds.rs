@@ -3,6 +3,7 @@
 
 use super::{Module, Reader, Settings};
 use crate::settings::keys::{self, Key};
+use nacre_proto::list::words;
 use nacre_shards::health::policy::Network;
 use std::net::SocketAddr;
 
@@ -57,9 +58,9 @@ fn paired_list<T>(
     parse: impl Fn(&str) -> Option<T>,
 ) -> Vec<T> {
     let (value, origin) = reader.text(key);
-    let is_alone = entries(&reader.text(required).0).next().is_none();
+    let is_alone = words(&reader.text(required).0).next().is_none();
     let parsed: Result<Vec<T>, &str> =
-        entries(&value).map(|entry| parse(entry).ok_or(entry)).collect();
+        words(&value).map(|entry| parse(entry).ok_or(entry)).collect();
     let reason = match parsed {
         Ok(list) if list.is_empty() || !is_alone => return list,
         Ok(_) => format!("requires {}; allowed: both keys, or neither", required.name),
@@ -67,8 +68,4 @@ fn paired_list<T>(
     };
     reader.refuse(key, &value, origin, reason);
     Vec::new()
-}
-
-fn entries(list: &str) -> impl Iterator<Item = &str> {
-    list.split(',').map(str::trim).filter(|entry| !entry.is_empty())
 }

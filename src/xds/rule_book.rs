@@ -127,10 +127,10 @@ fn namespace(key: &ConfigKey) -> &str {
 
 /// Reads the configs of a slot. Returns whether rules have changed.
 fn read_slot(configs: &mut Configs, number: u32, slot: &Slot) -> bool {
-    let is_tag = |tag: &str| tag.trim().replace('-', "").eq_ignore_ascii_case(TAG);
+    let is_tag = |tag: &str| tag.replace('-', "").eq_ignore_ascii_case(TAG);
     let found = slot.entries().iter().filter_map(|entry| {
         let variant = entry.formal.as_ref()?;
-        let has_tag = variant.details().tags.split(',').any(is_tag);
+        let has_tag = nacre_proto::list::entries(variant.details().tags).any(is_tag);
         has_tag.then_some((&entry.key, variant))
     });
     let found: Vec<_> = found.collect();

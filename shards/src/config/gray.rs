@@ -1,5 +1,6 @@
 //! Gray variants: the rules that decide which clients receive them (`config.md` 8).
 
+pub mod addresses;
 mod expression;
 
 use crate::codec::{DecodeError, Reader, Writer};
@@ -140,10 +141,10 @@ impl<'a> Labels<'a> {
 }
 
 impl Rule<'_> {
-    /// Whether a client receives the variant. Addresses are compared as text, without trimming.
+    /// Whether a client receives the variant.
     pub fn matches(&self, labels: Labels<'_>) -> bool {
         match self.kind {
-            RuleKind::Beta => self.expression.split(',').any(|ip| ip == labels.client_ip),
+            RuleKind::Beta => addresses::contains(self.expression, labels.client_ip),
             RuleKind::Tag => labels.get(TAG_LABEL) == Some(self.expression),
             RuleKind::SingleLabel | RuleKind::MultiLabel => {
                 expression::matches(self.expression, |key| labels.get(key))

@@ -9,6 +9,7 @@ use crate::config::class::is_encoded_group;
 use crate::config::entry::Entry;
 use crate::config::table::Tables;
 use crate::key::SLOTS;
+use nacre_proto::list;
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 use std::sync::Arc;
@@ -84,7 +85,7 @@ impl Filter {
             return false;
         }
         let details = formal.details();
-        let tagged = |tag: &Pattern| details.tags.split(',').any(|known| tag.matches(known.trim()));
+        let tagged = |tag: &Pattern| list::entries(details.tags).any(|known| tag.matches(known));
         self.app_name.matches(details.app_name)
             && (self.types.is_empty() || self.types.iter().any(|of| of == details.config_type))
             && (self.tags.is_empty() || self.tags.iter().any(tagged))

@@ -8,6 +8,7 @@
 use crate::config::class::{ConfigClass, is_internal_group};
 use crate::config::details::{Details, config_type};
 use crate::config::entry::Variant;
+use crate::config::gray::addresses;
 use crate::config::gray::{BETA, Rule, RuleKind, TAG_PREFIX};
 use crate::config::md5::Md5;
 use crate::config::rules::{Limits, Rules};
@@ -201,7 +202,13 @@ fn publish_as(
         let rule = Rule { kind, expression, priority: kind.priority() };
         GrayDraft { name, rule }
     });
-    let gray = named.or(gray);
+    let mut gray = named.or(gray);
+    let normalized;
+    if let Some(GrayDraft { rule: Rule { kind: RuleKind::Beta, expression, .. }, .. }) = &mut gray {
+        normalized = addresses::normalize(expression)
+            .map_err(|error| invalid(format!("invalid beta addresses: {error}")))?;
+        *expression = &normalized;
+    }
     let entry = tables.get(name);
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
     let current = formal.map(Variant::details).unwrap_or_default();

@@ -12,6 +12,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use nacre_proto::list;
 use serde_json::{Value, json};
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -173,7 +174,7 @@ async fn instances(
         query.get(&["healthyOnly"]).is_some_and(|it| it.eq_ignore_ascii_case("true"));
     let is_selected = |instance: &&Instance| {
         (instance.healthy || !is_healthy_only)
-            && clusters.is_none_or(|list| list.split(',').any(|it| it == instance.cluster))
+            && clusters.is_none_or(|names| list::entries(names).any(|it| it == instance.cluster))
     };
     let hosts = Value::from_iter(instances.iter().filter(is_selected).map(|it| host(key, it)));
     if version == Version::V3 {

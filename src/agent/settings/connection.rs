@@ -2,6 +2,7 @@
 
 use super::input;
 use super::options::ConnectionOptions;
+use nacre_proto::list;
 use nacre_transport::outbound::{Endpoint, Trust};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -70,8 +71,8 @@ pub fn variable(name: &str) -> Option<String> {
 
 impl Connection {
     pub fn new(options: &ConnectionOptions, namespace: Option<&str>) -> Result<Self, String> {
-        let addresses = options.server.as_deref().unwrap_or("127.0.0.1").split(',');
-        let servers = addresses.map(|address| server(address.trim(), options));
+        let addresses = list::words_or_all(options.server.as_deref().unwrap_or("127.0.0.1"));
+        let servers = addresses.map(|address| server(address, options));
         let servers = servers.collect::<Result<_, _>>();
         Ok(Self {
             servers: servers.map_err(|reason| format!("invalid server address: {reason}"))?,

@@ -9,6 +9,7 @@
 use super::input::Input;
 use super::{Api, Outcome, Refused, cluster, response};
 use nacre_proto::code::Code;
+use nacre_proto::list;
 use nacre_proto::naming::Instance;
 use nacre_proto::text::Pairs;
 use nacre_shards::key::PUBLIC;
@@ -264,15 +265,15 @@ fn addresses(input: &Input<'_>) -> Result<Result<Vec<(IpAddr, u16)>, Reply>, Ref
             "Required request parameter 'ips' for method parameter type String is not present";
         return Ok(Err(response::error(StatusCode::BAD_REQUEST, MESSAGE, input.path)));
     };
-    if text.trim().is_empty() {
+    if list::words(text).next().is_none() {
         return Err(Refused::invalid("ips must not be empty."));
     }
-    if text.split(',').count() > ADDRESSES_MAX {
+    if list::words(text).count() > ADDRESSES_MAX {
         return Err(Refused::invalid(format!("more than {ADDRESSES_MAX} ips")));
     }
     let (mut addresses, mut illegal) = (Vec::new(), Vec::new());
-    for text in text.split(',') {
-        match address(text.trim()) {
+    for text in list::words(text) {
+        match address(text) {
             Some(address) => addresses.push(address),
             None => illegal.push(text),
         }

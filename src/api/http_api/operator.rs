@@ -7,6 +7,7 @@ use super::input::Input;
 use super::response;
 use super::{Api, Outcome, Refused};
 use nacre_proto::code::Code;
+use nacre_proto::list;
 use nacre_shards::durable::answer;
 use nacre_shards::durable::command::Command;
 use nacre_shards::message::answer::{Answer, Reason};
@@ -72,7 +73,7 @@ fn domain(now: &Switches) -> Value {
         |pace: Pace| json!({ "max": pace.max_ms, "min": pace.min_ms, "factor": pace.factor });
     let limited: serde_json::Map<String, Value> =
         now.limited_urls.iter().map(|(url, code)| (url.to_string(), json!(code))).collect();
-    let masters = now.masters.as_ref().map(|masters| masters.split(',').collect::<Vec<_>>());
+    let masters = now.masters.as_ref().map(|masters| list::words(masters).collect::<Vec<_>>());
     let mut all = json!({
         "name": "00-00---000-NACOS_SWITCH_DOMAIN-000---00-00",
         "masters": masters,

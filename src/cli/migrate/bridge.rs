@@ -9,6 +9,7 @@ use nacre_migrate::bridge::{Bridge, NOT_COMPARED};
 use nacre_migrate::http::{self, Fault, Http, Limits, Login};
 use nacre_migrate::side::Side;
 use nacre_migrate::state::StateDirectory;
+use nacre_proto::list;
 use nacre_reconcile::Replica;
 use nacre_runtime::clock::Epoch;
 use std::net::SocketAddr;
@@ -148,7 +149,12 @@ pub fn run(
         overwrite: command.conflict == OnConflict::Overwrite,
         deletions_max: command.max_deletions,
         dry_run: command.dry_run,
-        namespaces: command.extra_namespace.iter().map(|id| id.trim().to_owned()).collect(),
+        namespaces: command
+            .extra_namespace
+            .iter()
+            .flat_map(|ids| list::words_or_all(ids))
+            .map(str::to_owned)
+            .collect(),
         jobs: usize::from(command.jobs),
     };
     println!("state directory: {}", state.0.display());

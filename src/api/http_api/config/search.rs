@@ -17,6 +17,7 @@ use crate::http_api::input::Input;
 use crate::http_api::route::Version;
 use crate::http_api::{Api, Refused, Reply, identity, response};
 use nacre_node::jobs::{self, Deadline};
+use nacre_proto::list;
 use nacre_shards::auth::resource::of_config;
 use nacre_shards::auth::{Action, Denial, Kind, Resource};
 use nacre_shards::config::entry::Entry;
@@ -237,7 +238,7 @@ fn filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, Refused> 
     let pattern = |text: &str| if exact { Pattern::exact(text) } else { Pattern::of(text) };
     let list = |name: &str, alias: &str| {
         let given = input.either(name, alias).unwrap_or_default();
-        given.split(',').map(str::trim).filter(|item| !item.is_empty())
+        list::entries(given)
     };
     let content = input.either("configDetail", "config_detail").unwrap_or_default();
     let group = input.either("groupName", "group").unwrap_or_default().trim();
@@ -335,13 +336,12 @@ pub async fn remove_ids(api: &Api, input: &Input<'_>) -> Answered {
     })
 }
 
-/// Parses a comma-separated list of numbers and sorts it.
+/// Parses a list of numbers and sorts it.
 fn ids(text: &str) -> Result<Vec<u64>, Refused> {
     let number = |text: &str| {
-        let number = text.trim().parse::<u64>();
-        number.map_err(|_| Refused::invalid(format!("For input string: \"{}\"", text.trim())))
+        text.parse::<u64>().map_err(|_| Refused::invalid(format!("For input string: \"{text}\"")))
     };
-    let mut ids = text.split(',').take(IDS_MAX + 1).map(number).collect::<Result<Vec<_>, _>>()?;
+    let mut ids = list::words(text).take(IDS_MAX + 1).map(number).collect::<Result<Vec<_>, _>>()?;
     if ids.len() > IDS_MAX {
         return Err(Refused::invalid(format!("more than {IDS_MAX} ids")));
     }

@@ -130,7 +130,9 @@ fn addition(input: &Input<'_>) -> Result<Pairs<'static>, Refused> {
             pairs.push((Text::from(member), owned(value)));
         }
     }
-    if let Some(addresses) = input.header("betaips")? {
+    // A typed list may have full-width commas, which `Input::header` rejects.
+    let addresses = input.headers.get("betaips").map(|it| String::from_utf8_lossy(it.as_bytes()));
+    if let Some(addresses) = addresses.as_deref().filter(|it| !it.trim().is_empty()) {
         pairs.push((Text::from("betaIps"), owned(addresses)));
     }
     Ok(Pairs(pairs))

@@ -7,6 +7,7 @@ use crate::http_api::input::Input;
 use crate::http_api::{Api, Refused};
 use nacre_node::rate_limit::{Place, Point, Rule, Standing, put};
 use nacre_node::telemetry::counter::Gauge;
+use nacre_proto::list;
 use nacre_runtime::executor::run_blocking;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
@@ -95,8 +96,7 @@ pub async fn set_connections(api: &Api, input: &Input<'_>) -> Result<Value, Refu
         })
     });
     let watched = input.get("monitorIpList").unwrap_or_default();
-    let watched = watched.split([',', ' ']).map(str::trim).filter(|text| !text.is_empty());
-    let watched: Vec<_> = watched.collect();
+    let watched: Vec<_> = list::words(watched).collect();
     let file = json!({ "countLimit": max.transpose()?.unwrap_or(-1), "monitorIpList": watched });
     change(api, None, file.to_string()).await
 }

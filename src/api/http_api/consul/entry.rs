@@ -108,7 +108,7 @@ impl Instance {
         let mut tags = Vec::new();
         for (key, value) in &self.metadata {
             if key == PLAIN_TAGS_KEY {
-                let plain = value.split(',').map(str::trim).filter(|tag| !tag.is_empty());
+                let plain = nacre_proto::list::entries(value);
                 tags.extend(plain.map(str::to_owned));
             } else if !key.starts_with(RESERVED_PREFIX) {
                 tags.push(format!("{key}={value}"));

@@ -85,7 +85,7 @@ function Summary({ configKey: key, config, change, canWrite }: PartProps & { con
     </a>
   );
   const tags = config.configTags
-    .split(",")
+    .split(/[,，\r\n]/)
     .map((tag) => tag.trim())
     .filter(Boolean);
   return (

@@ -68,7 +68,8 @@ export const targetOf = (namespace: string, { group, name }: Fields): ResourceKe
   name: name.trim(),
 });
 
-const addressesOf = (expression: string) => expression.split(/[\s,;，]+/).filter(Boolean);
+const addressesOf = (expression: string) =>
+  expression.split(/[\s,;，；、\u200b-\u200f\u2060]+/).filter(Boolean);
 
 /** The gray release to publish, or `null` for a publish to all clients. */
 export function releaseOf(mode: Mode, fields: Fields): { name: string; rule: Rule } | null {

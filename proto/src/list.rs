@@ -1,0 +1,38 @@
+//! Lists that people type or paste. Items are trimmed, and empty ones are skipped.
+
+/// White space, and the invisible characters that come with copied text.
+fn is_blank(char: char) -> bool {
+    char.is_whitespace() || matches!(char, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}')
+}
+
+/// The items of a list of addresses, IDs or numbers. They are separated by blanks, or by commas or
+/// semicolons of any width.
+pub fn words(list: &str) -> impl Iterator<Item = &str> + Clone {
+    let is_separator = |char| matches!(char, ',' | ';' | '，' | '；' | '、') || is_blank(char);
+    list.split(is_separator).filter(|word| !word.is_empty())
+}
+
+/// Like [`words`], for a list that must not be empty: one without words is its own only item.
+pub fn words_or_all(list: &str) -> impl Iterator<Item = &str> {
+    words(list).chain(words(list).next().is_none().then(|| list.trim()))
+}
+
+/// The items of a list whose items may contain blanks. They are separated by line breaks, or by
+/// commas of any width.
+pub fn entries(list: &str) -> impl Iterator<Item = &str> + Clone {
+    let entries = list.split([',', '，', '\n', '\r']).map(|entry| entry.trim_matches(is_blank));
+    entries.filter(|entry| !entry.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_entries_keep_their_blanks() {
+        let list = "\u{feff}a, b，c\r\nd e;f\u{3000},,\u{200b}";
+        assert_eq!(words(list).collect::<Vec<_>>(), ["a", "b", "c", "d", "e", "f"]);
+        assert_eq!(entries(list).collect::<Vec<_>>(), ["a", "b", "c", "d e;f"]);
+        assert_eq!(["a ,", " , "].map(|list| words_or_all(list).collect::<String>()), ["a", ","]);
+    }
+}

@@ -1,0 +1,49 @@
+//! The client addresses of a beta release.
+
+use nacre_proto::list;
+use std::net::IpAddr;
+
+/// Why a list of addresses is invalid.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("'{0:.64}' is not an IP address")]
+pub struct AddressError(String);
+
+/// Java clients report an IPv6 address in brackets, and possibly with its zone.
+fn parse(text: &str) -> Option<IpAddr> {
+    let bare = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
+    Some(bare.split('%').next()?.parse::<IpAddr>().ok()?.to_canonical())
+}
+
+/// The list with only commas between its addresses, which Nacos and earlier releases require.
+///
+/// # Errors
+/// An item is not an IP address, or there is none.
+pub fn normalize(addresses: &str) -> Result<String, AddressError> {
+    let checked = |text| parse(text).map(|_| text).ok_or_else(|| AddressError(text.to_owned()));
+    Ok(list::words_or_all(addresses).map(checked).collect::<Result<Vec<_>, _>>()?.join(","))
+}
+
+/// Also reads the lists that other servers have stored as they were typed.
+pub(super) fn contains(addresses: &str, client: &str) -> bool {
+    let address = parse(client);
+    // Only IPv6 has several spellings.
+    let is_equal = |text: &str| {
+        (text.contains(':') || client.contains(':')) && address.is_some() && parse(text) == address
+    };
+    list::words(addresses).any(|text| text == client || is_equal(text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_lists_match_in_any_spelling() {
+        for client in ["10.0.0.2", "::ffff:10.0.0.2", "[0:0:0:0:0:0:0:1]", "host"] {
+            assert!(contains("10.0.0.1, 10.0.0.2，::1\nhost", client), "{client}");
+        }
+        for client in ["", "10.0.0.22", "::2", "a:b"] {
+            assert!(!contains("10.0.0.2,,::1,c:d", client), "{client}");
+        }
+    }
+}
