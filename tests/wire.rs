@@ -79,6 +79,7 @@ mod switches;
 mod telemetry;
 mod tls;
 mod tool;
+mod typed_input;
 mod untrusted_text;
 mod walk;
 mod xds;

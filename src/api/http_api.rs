@@ -38,6 +38,7 @@ mod rights;
 pub mod route;
 mod service;
 mod service_detail;
+mod service_pattern;
 mod single_sign_on;
 mod sites;
 mod table;
@@ -75,6 +76,7 @@ use nacre_shards::limits::REFUSED_DELAY_MS;
 use nacre_shards::message::answer::{Answer, Reason, Refused};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::inspection::{Inspection, InspectionReply};
+use nacre_shards::naming::check::{self, Params};
 use nacre_shards::naming::view::{Filter, View};
 use nacre_transport::http1::body::{self, BodyRefusal, Room};
 use nacre_transport::http1::reply::{self, Reply};
@@ -437,6 +439,14 @@ impl Api {
         let has_right =
             |who: &Rc<Claims>| self.authenticator.decide(&who.user, action, resource).is_ok();
         input.reach.allows(action, resource) && input.who.as_ref().is_none_or(has_right)
+    }
+
+    /// Nacos' parameter check, for names that no shard gets to check.
+    fn check_names(&self, params: &Params<'_>) -> Result<(), Refused> {
+        match self.facts.config.param_check {
+            true => check::params(params, 0).map_err(|error| Refused::param(error.to_string())),
+            false => Ok(()),
+        }
     }
 
     /// Counts a response that was refused because the list is too long.

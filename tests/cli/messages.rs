@@ -73,3 +73,12 @@ fn members_are_shown_with_their_state_and_role() {
     nodes.nodes[2].kill();
     until("the member is shown as down", || cli.ok("cluster status").contains("UNREACHABLE, "));
 }
+
+#[test]
+fn yaml_that_spring_cannot_load_is_rejected() {
+    let (_server, cli) = start();
+    for (content, reason) in [("a:\t1\n", "a tab is not allowed"), ("a: !x\n", "unknown tag")] {
+        cli.write("a.yaml", content);
+        cli.fails(2, "config put a.yaml a.yaml --dry-run", reason);
+    }
+}

@@ -143,7 +143,7 @@ fn of_service(call: Call, rules: &Rules) -> Result<CheckedCall, Refused> {
 }
 
 impl Name {
-    pub(crate) fn params(&self) -> Params<'_> {
+    pub fn params(&self) -> Params<'_> {
         Params {
             namespace: Some(&self.namespace),
             service: Some(&self.service),

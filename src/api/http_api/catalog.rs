@@ -7,6 +7,7 @@ use super::input::Input;
 use super::route::Version;
 use super::service::{fetch, hide_passwords};
 use super::service_detail::ServiceForm;
+use super::service_pattern::{self, ServicePattern};
 use super::{Api, Outcome, Refused};
 use super::{memory, response};
 use bytes::Bytes;
@@ -22,7 +23,7 @@ const PAGE_SIZE_MAX: i64 = 500;
 /// `/catalog/services`, and v3's service list.
 pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
     let version = input.version;
-    let name = Name {
+    let mut name = Name {
         namespace: input.text("namespaceId"),
         group: input.text("groupNameParam"),
         service: input.text("serviceNameParam"),
@@ -36,17 +37,25 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
         Some(true) => Case::Insensitive,
         _ => Case::Sensitive,
     };
+    let pattern = ServicePattern::take(&mut name, case);
     // Also checks the names, whoever finds the services then.
     let search = Call::Search { name: name.clone(), case, page_no, page_size };
     let (mut count, mut services) = match api.ask(search).await? {
         Answer::Found { count, services } => (count, services),
         other => return Err(super::unexpected(&other)),
     };
-    if skips_empty || has_unhealthy {
+    if skips_empty || has_unhealthy || pattern.is_some() {
         let size = usize::try_from(page_size).unwrap_or_default();
         let from =
             usize::try_from(page_no.saturating_sub(1)).unwrap_or_default().saturating_mul(size);
-        let found = by_health(api, &name, case, has_unhealthy).await?;
+        let _searching = pattern.as_ref().map(|_| api.searches.enter()).transpose()?;
+        let mut found = match skips_empty || has_unhealthy {
+            true => by_health(api, &name, case, has_unhealthy).await?,
+            false => service_pattern::candidates(api, &name).await?,
+        };
+        if let Some(pattern) = pattern {
+            found = pattern.filter(found).await?;
+        }
         count = found.len();
         services = found.into_iter().skip(from).take(size).collect();
     }

@@ -256,7 +256,8 @@ pub(super) fn role_search(api: &Api, input: &Input<'_>) -> Outcome {
 /// `/auth/permission`, `/auth/permissions`.
 pub(super) async fn permissions(api: &Api, input: &Input<'_>) -> Outcome {
     let is_get = matches!(input.method, Method::GET | Method::HEAD);
-    if is_get && input.version == Version::V1 {
+    let is_list = input.get("search").is_some() || input.get("resource").is_none();
+    if is_get && input.version == Version::V1 && is_list {
         return permission_list(api, input);
     }
     let (role, resource) = (input.required("role")?, input.required("resource")?);

@@ -83,11 +83,11 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .route(Delete, "/v3/admin/core/namespace", WRITE_ADMIN)
         .with_resource("/v3/admin/core/namespace")
         .route(Delete, "/v3/console/core/namespace", WRITE_CONSOLE),
-    handler!(|api, input| json!(u8::from(exists(api, input.required("namespaceId")?).await?)))
-        .on("/v3/admin/core/namespace")
-        .exceeds_target()
-        .takes(&["namespaceId!"])
-        .route(Get, "/v3/admin/core/namespace/check", READ_ADMIN),
+    handler!(count).on("/v3/admin/core/namespace").exceeds_target().takes(&["namespaceId!"]).route(
+        Get,
+        "/v3/admin/core/namespace/check",
+        READ_ADMIN,
+    ),
     handler!(is_id_taken).authenticated().exceeds_target().takes(&["customNamespaceId"]).route(
         Get,
         "/v3/console/core/namespace/exist",
@@ -113,6 +113,14 @@ async fn get(api: &Api, input: &Input<'_>) -> Outcome {
 
 async fn exists(api: &Api, id: &str) -> Result<bool, Refused> {
     Ok(is_there(&all(api).await?, id))
+}
+
+/// The number of namespaces with an ID, which may be blank.
+async fn count(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
+    if input.form.get("namespaceId").is_some_and(|id| id.trim().is_empty()) {
+        return Ok(0.into());
+    }
+    Ok(u8::from(exists(api, input.required("namespaceId")?).await?).into())
 }
 
 async fn is_id_taken(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {

@@ -7,6 +7,7 @@ use super::service_detail::ServiceForm;
 use super::{Api, Reply};
 use bytes::Bytes;
 use nacre_proto::code::Code;
+use nacre_proto::code::Code;
 use nacre_proto::json;
 use nacre_proto::open_api::{HealthChecker, Selector};
 use nacre_shards::auth::Action;
@@ -61,7 +62,13 @@ pub(super) async fn fetch(
     form: ServiceForm,
 ) -> Result<Vec<u8>, Refused> {
     let call = Call::Service { name: input.name()?, with_instances: form.has_hosts() };
-    match api.ask(call).await? {
+    let is_catalog = matches!(form, ServiceForm::Catalog) || input.path.contains("/v3/console/");
+    // Nacos' consoles respond with 404 to an unknown service, and its other routes with 400.
+    let answer = api.ask(call).await.map_err(|refused| match refused.code {
+        Code::ServiceNotExist if is_catalog => Refused { reason: Reason::NotFound, ..refused },
+        _ => refused,
+    });
+    match answer? {
         Answer::Service(mut service) => {
             hide_passwords(api, input, &mut service);
             Ok(form.write(&service))

@@ -27,12 +27,16 @@ fn entry(api: &Api, input: &Input<'_>) -> Result<Option<Arc<Entry>>, Fail> {
     Ok(validate::read::entry(&api.tables, &api.facts.config, parts)?)
 }
 
-/// All data of a formal config. If there is none: an empty response in v1, 404 later.
+/// All data of a formal config. If there is none: an empty response in v1, null for the console,
+/// and otherwise 404. Released versions of the CLI depend on 404 from the console's route.
 pub fn detail(api: &Api, input: &Input<'_>) -> Answered {
     let entry = entry(api, input)?;
     let Some((name, formal)) = entry.as_deref().and_then(shown::formal) else {
         return match input.version {
             Version::V1 => Ok(reply::json(StatusCode::OK, "")),
+            _ if input.path.contains("/v3/console/") && input.agent != "nacre-cli" => {
+                Ok(response::result(b"null"))
+            }
             _ => Err(absent().into()),
         };
     };

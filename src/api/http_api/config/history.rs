@@ -15,6 +15,7 @@ use nacre_shards::key::ConfigKey;
 use nacre_shards::message::answer::{Answer, Reason};
 use nacre_shards::message::call::Call;
 use nacre_shards::validate;
+use nacre_transport::http1::{StatusCode, reply};
 use serde_json::Value;
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -149,11 +150,11 @@ fn one(input: &Input<'_>, known: StateReply, id: u64) -> Answered {
             let json: Value = shown::past(input, &row);
             Ok(response::json_of(input.version, json.to_string().into()))
         }
-        // A row of another config gives the same error as a missing one.
+        // A row of another config gives the same response as a missing one.
         StateReply::Row(None) if input.version == Version::V1 => {
-            let text = "Please check dataId, group or tenant.";
-            Err(Refused::new(Reason::Forbidden, Code::AccessDenied, text).into())
+            Ok(reply::json(StatusCode::OK, ""))
         }
+        StateReply::Row(None) if input.version == Version::V2 => Ok(response::result(b"null")),
         StateReply::Row(None) => {
             let text = format!("certain config history for nid = {id} not exist");
             Err(Refused::new(Reason::NotFound, Code::ResourceNotFound, text).into())

@@ -144,7 +144,7 @@ async fn by_names(
 pub async fn list(api: &Api, input: &Input<'_>, exact: bool) -> Answered {
     if input.version != Version::V3 {
         for name in ["dataId", "group"] {
-            required(input, name, input.get(name))?;
+            required(input, name, input.form.get(name))?;
         }
     }
     let (number, size) = paging(input)?;
@@ -272,14 +272,22 @@ fn filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, Refused> 
     Ok(Filter { data_id, group, ..filter.ignoring_case() })
 }
 
-/// The filter of an export: like that of a list, limited to the given ids if there are any.
+/// The filter of an export: like that of a list, or the given ids if there are any.
 pub fn export_filter(api: &Api, input: &Input<'_>) -> Result<Filter, Refused> {
     let mut filter = filter(api, input, false)?;
     filter.content = Pattern::default();
-    if let Some(text) = input.get("ids") {
-        filter.ids = ids(text)?;
+    let ids = ids(input.get("ids").unwrap_or_default())?;
+    if ids.is_empty() {
+        return Ok(filter);
     }
-    Ok(filter)
+    let Filter { namespace, data_id, group, hidden, .. } = filter;
+    let all = Resource::Item { namespace: &namespace, group: "", kind: Kind::Config, name: "" };
+    // The request was authorized by these names.
+    let (data_id, group) = match api.may(input, Action::Read, &all) {
+        true => Default::default(),
+        false => (data_id, group),
+    };
+    Ok(Filter { namespace, data_id, group, hidden, ids, ..Filter::default() })
 }
 
 /// The namespace of a request.

@@ -173,8 +173,8 @@ export function nullIfNotFound(error: unknown): null {
 
 export const getConfig = (key: ResourceKey, signal?: AbortSignal) =>
   api
-    .get<Config & Encryption>("console/cs/config", paramsOf(key), { signal })
-    .then<Config, null>(withDataKey, nullIfNotFound);
+    .get<(Config & Encryption) | null>("console/cs/config", paramsOf(key), { signal })
+    .then<Config | null, null>((config) => config && withDataKey(config), nullIfNotFound);
 
 export const getDelivery = (key: ResourceKey, signal?: AbortSignal) =>
   api.get<Delivery>("console/cs/config/delivery", paramsOf(key), { signal });

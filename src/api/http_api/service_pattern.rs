@@ -1,0 +1,77 @@
+//! Searches services by regular expression. The work depends on the pattern, so it runs as a job
+//! and not on the directory's core.
+
+use super::{Api, Refused, unexpected};
+use nacre_node::jobs::{self, Deadline};
+use nacre_shards::key::ServiceKey;
+use nacre_shards::message::answer::Answer;
+use nacre_shards::message::call::{Call, Case, Name};
+use regex::bytes::{Regex, RegexBuilder};
+
+/// Names that one request to the directory returns.
+const PAGE_NAMES: i64 = 8_192;
+
+/// Limits of a regular expression. Beyond them, it is searched as a text.
+const PATTERN_BYTES_MAX: usize = 512;
+const COMPILED_BYTES_MAX: usize = 256 * 1024;
+const NESTING_MAX: u32 = 16;
+
+/// A search whose group or name has the syntax of a regular expression.
+pub struct ServicePattern {
+    /// The group and the name.
+    texts: [String; 2],
+    case: Case,
+}
+
+impl ServicePattern {
+    /// Moves the group and the name out of `name`, unless both are plain texts.
+    pub fn take(name: &mut Name, case: Case) -> Option<Self> {
+        let texts = [&mut name.group, &mut name.service];
+        let has_syntax = texts.iter().any(|text| text.contains(|it| r"\.+*?()|[{^$".contains(it)));
+        has_syntax.then(|| Self { texts: texts.map(std::mem::take), case })
+    }
+
+    /// Keeps the services whose group and name each contain their text, or a match of it.
+    pub async fn filter(self, mut services: Vec<ServiceKey>) -> Result<Vec<ServiceKey>, Refused> {
+        let filter = move |deadline: Deadline| {
+            let regexes = self.texts.each_ref().map(|text| compile(text, self.case));
+            let matches = |part: usize, name: &str| {
+                self.case.contains(name, &self.texts[part])
+                    || regexes[part].as_ref().is_some_and(|regex| regex.is_match(name.as_bytes()))
+            };
+            services.retain(|key| {
+                !deadline.has_passed() && matches(0, key.group()) && matches(1, key.service())
+            });
+            (!deadline.has_passed()).then_some(services)
+        };
+        Ok(jobs::run_until("search", filter).await?)
+    }
+}
+
+/// A leading `*` is a wildcard, which an unanchored search implies.
+fn compile(text: &str, case: Case) -> Option<Regex> {
+    RegexBuilder::new(
+        Some(text).filter(|it| it.len() <= PATTERN_BYTES_MAX)?.trim_start_matches('*'),
+    )
+    .unicode(false)
+    .case_insensitive(case == Case::Insensitive)
+    .size_limit(COMPILED_BYTES_MAX)
+    .dfa_size_limit(COMPILED_BYTES_MAX)
+    .nest_limit(NESTING_MAX)
+    .build()
+    .ok()
+}
+
+/// All services that a search for `name` finds.
+pub async fn candidates(api: &Api, name: &Name) -> Result<Vec<ServiceKey>, Refused> {
+    let mut all = Vec::new();
+    for page_no in 1.. {
+        let (name, case) = (name.clone(), Case::Sensitive);
+        match api.ask(Call::Search { name, case, page_no, page_size: PAGE_NAMES }).await? {
+            Answer::Found { services, .. } if services.is_empty() => break,
+            Answer::Found { services, .. } => all.extend(services),
+            other => return Err(unexpected(&other)),
+        }
+    }
+    Ok(all)
+}
