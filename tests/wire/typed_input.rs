@@ -2,6 +2,7 @@
 
 use nacre_testkit::http::{self, send_ok};
 use nacre_testkit::server::Server;
+use nacre_testkit::wait::until;
 use serde_json::{Value, json};
 
 fn publish(server: &Server, data_id: &str, fields: &[(&str, &str)]) {
@@ -73,7 +74,7 @@ fn services_are_found_by_text_and_by_regular_expression() {
         let list = http::request(&server, "GET", "/nacos/v1/ns/catalog/services?pageSize=1");
         list.query(filter).send_ok().json()["count"].take()
     };
-    nacre_testkit::until("all are listed", || count(&[]) == 4);
+    until("all are listed", || count(&[]) == 4);
     let (long, complex) = (format!("{}pay", "x?".repeat(256)), "(x{999}){999}|pay");
     for (pattern, expected) in [
         ("order*", 2),
