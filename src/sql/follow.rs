@@ -9,7 +9,7 @@
 mod verify;
 
 use super::change;
-use super::change::{self, WriteError};
+use super::change::WriteError;
 use super::emptied::{EmptiedTables, Occupancy};
 use super::entry::{Entry, Slot};
 use super::limits::{

@@ -268,10 +268,13 @@ fn history_keeps_what_was() {
         let before = data(&server, &format!("{api}/previous?id={id}&{name}"));
         assert_eq!(before["content"], "two", "the newest row of that config's id");
         let gone = send(&server, "GET", &format!("{api}?nid=999999999&{name}"));
-        assert_eq!(refused(&gone), (404, 20_004));
+        let expected = if api.contains("/v2/") { (200, json!(0)) } else { (404, json!(20_004)) };
+        assert_eq!((gone.status, gone.json()["code"].take()), expected);
         let others =
             format!("{api}?nid={nid}&dataId=other&group=G&groupName=G&namespaceId={space}");
-        assert_eq!(refused(&send(&server, "GET", &others)), (404, 20_004), "another config's");
+        let others =
+            send(&server, "GET", &others).text().replace(&format!("= {nid}"), "= 999999999");
+        assert_eq!(others, gone.text(), "another config's");
         let configs = data(&server, &format!("{api}/configs?namespaceId={space}"));
         assert_eq!(
             (configs[0]["dataId"].as_str(), configs.as_array().map(Vec::len)),
@@ -279,7 +282,7 @@ fn history_keeps_what_was() {
         );
     }
     let strange = send(&server, "GET", &format!("{v1}?nid=999999999&{name}"));
-    assert_eq!(strange.status, 403);
+    assert_eq!((strange.status, strange.text()), (200, ""));
     assert_eq!(send(&server, "GET", &format!("{v1}?nid=x&{name}")).status, 400);
     let configs = get(&server, &format!("{v1}/configs?tenant={space}"));
     assert_eq!((&configs[0]["dataId"], &configs[0]["content"]), (&json!("other"), &Value::Null));

@@ -343,7 +343,7 @@ fn a_change_is_shown_with_both_its_sides() {
     assert_eq!(sides(&newest), (op("U"), json!("four"), json!("five")), "what is there now");
     let gone =
         http::send(&server, "GET", &format!("/nacos/v2/cs/history/detail?{of}&nid=999999999"));
-    assert_eq!((gone.status, &gone.json()["code"]), (404, &json!(20_004)));
+    assert_eq!((gone.status, &gone.json()["data"]), (200, &Value::Null));
     assert_eq!(
         http::send(&server, "GET", &format!("/nacos/v2/cs/history/detail?{of}")).status,
         400

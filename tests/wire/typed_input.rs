@@ -116,6 +116,7 @@ fn existence_checks_respond_as_nacos_does() {
     for (target, status) in [
         ("v1/ns/catalog/service?serviceName=none", 404),
         ("v1/ns/catalog/instances?serviceName=none&clusterName=DEFAULT&pageNo=1&pageSize=9", 404),
+        ("v2/ns/catalog/instances?serviceName=none&pageNo=1&pageSize=9", 200),
         ("v3/console/ns/service?serviceName=none", 404),
         ("v3/admin/ns/service?serviceName=none", 400),
         ("v3/admin/cs/config?dataId=none&groupName=G", 404),

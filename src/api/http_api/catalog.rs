@@ -205,7 +205,12 @@ pub(super) async fn instances(api: &Api, input: &Input<'_>) -> Outcome {
     let page_size = input.required_whole("pageSize")?.min(PAGE_SIZE_MAX);
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
     let call = Call::List { name, clusters, healthy_only, needs: Needs::Service, poller: None };
-    let (view, filter) = api.view(call).await?;
+    let (view, filter) = match api.view(call).await {
+        Err(refused) if refused.reason == Reason::NotFound && input.version == Version::V2 => {
+            return Ok(counted(input.version, 0, key, b"[]"));
+        }
+        found => found?,
+    };
     let (start, items) = Page { page_no, page_size }.range();
     let (count, hosts) = view.hosts_page(&filter, start, items);
     Ok(counted(input.version, count, key, &hosts))
