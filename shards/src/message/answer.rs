@@ -142,7 +142,7 @@ impl Refused {
         Self::new(Reason::Invalid, Code::ParameterValidateError, text)
     }
 
-    pub(crate) fn param(text: String) -> Self {
+    pub fn param(text: String) -> Self {
         Self { plain: true, ..Self::invalid(text) }
     }
 

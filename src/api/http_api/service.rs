@@ -7,7 +7,6 @@ use super::service_detail::ServiceForm;
 use super::{Api, Reply};
 use bytes::Bytes;
 use nacre_proto::code::Code;
-use nacre_proto::code::Code;
 use nacre_proto::json;
 use nacre_proto::open_api::{HealthChecker, Selector};
 use nacre_shards::auth::Action;
