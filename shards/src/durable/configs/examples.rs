@@ -44,5 +44,9 @@ pub fn commands() -> Vec<Bytes> {
     let mut batch = Builder::default();
     batch.write(Some(Md5::of("third")), &publish(9, NAME, None, "fourth").encode());
     batch.keep(None, name, false);
-    commands.iter().map(Command::encode).chain([batch.finish(NAME.namespace, "source")]).collect()
+    commands
+        .iter()
+        .map(Command::encode)
+        .chain([batch.finish(NAME.namespace, "source", None)])
+        .collect()
 }
