@@ -8,6 +8,7 @@ use super::route::Version;
 use super::service::{fetch, hide_passwords};
 use super::service_detail::ServiceForm;
 use super::top::Top;
+use super::service_pattern::{self, ServicePattern};
 use super::{Api, Outcome, Refused};
 use super::{memory, response};
 use bytes::Bytes;
@@ -24,7 +25,7 @@ const PAGE_SIZE_MAX: i64 = 500;
 /// `/catalog/services`, and v3's service list.
 pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
     let version = input.version;
-    let name = Name {
+    let mut name = Name {
         namespace: input.text("namespaceId"),
         group: input.text("groupNameParam"),
         service: input.text("serviceNameParam"),
@@ -38,17 +39,28 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
         Some(true) => Case::Insensitive,
         _ => Case::Sensitive,
     };
+    let pattern = ServicePattern::take(&mut name, case);
     // Also checks the names, whoever finds the services then.
     let search = Call::Search { name: name.clone(), case, page_no, page_size };
     let (mut count, mut services) = match api.ask(search).await? {
         Answer::Found { count, services } => (count, services),
         other => return Err(super::unexpected(&other)),
     };
-    if skips_empty || has_unhealthy {
+    if skips_empty || has_unhealthy || pattern.is_some() {
         let size = usize::try_from(page_size).unwrap_or_default();
         let from =
             usize::try_from(page_no.saturating_sub(1)).unwrap_or_default().saturating_mul(size);
-        (count, services) = by_health(api, &name, case, has_unhealthy, (from, size)).await?;
+        (count, services) = match pattern {
+            None => by_health(api, &name, case, has_unhealthy, (from, size)).await?,
+            Some(pattern) => {
+                let _searching = api.searches.enter()?;
+                let candidates = match skips_empty || has_unhealthy {
+                    true => by_health(api, &name, case, has_unhealthy, (0, usize::MAX)).await?.1,
+                    false => service_pattern::candidates(api, &name).await?,
+                };
+                pattern.page(candidates, from, size).await?
+            }
+        };
     }
     let form = match (with_instances, version) {
         (false, _) if input.path.contains("/v3/console/") => ServiceForm::ConsoleLine,
@@ -213,7 +225,12 @@ pub(super) async fn instances(api: &Api, input: &Input<'_>) -> Outcome {
     let page_size = input.required_whole("pageSize")?.min(PAGE_SIZE_MAX);
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
     let call = Call::List { name, clusters, healthy_only, needs: Needs::Service, poller: None };
-    let (view, filter) = api.view(call).await?;
+    let (view, filter) = match api.view(call).await {
+        Err(refused) if refused.reason == Reason::NotFound && input.version == Version::V2 => {
+            return Ok(counted(input.version, 0, key, b"[]"));
+        }
+        found => found?,
+    };
     let (start, items) = Page { page_no, page_size }.range();
     let (count, hosts) = view.hosts_page(&filter, start, items);
     Ok(counted(input.version, count, key, &hosts))

@@ -55,8 +55,17 @@ impl Configs {
         let current = |name: ConfigName<'_>| Some(self.entries.get(name)?.formal.as_ref()?.md5);
         let counts =
             Counts { total: self.census.total, of_namespace: self.census.of(batch.namespace) };
-        if let Err(refused) = batch.check(&current, &self.capacities, counts) {
+        let checked = batch
+            .check_bases(&current)
+            .and_then(|()| batch.check_capacity(&self.capacities, counts, batch.net_creations()));
+        if let Err(refused) = checked {
             return refused;
+        }
+        if let Some(apply) = batch.apply {
+            if let Err(refused) = self.applies.check(batch.namespace, batch.source, apply) {
+                return refused;
+            }
+            self.applies.record(batch.namespace, batch.source, apply, cx);
         }
         for item in batch.items() {
             let (answer, md5, claims) = match item.operation {

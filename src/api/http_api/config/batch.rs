@@ -2,29 +2,53 @@
 
 use super::reader::Reader;
 use super::{Answered, Fail, Parts, by, decided, done, history};
+use crate::http_api::document::Document;
 use crate::http_api::input::Input;
-use crate::http_api::{Api, Refused, identity, response, rights, strange};
+use crate::http_api::{Api, Refused, identity, rights, strange};
 use nacre_node::audit;
 use nacre_node::telemetry::counter::Counter;
 use nacre_proto::code::Code;
 use nacre_proto::text::Pairs;
+use nacre_runtime::executor::for_each;
 use nacre_shards::auth::{Action, Denial, Kind, Resource};
 use nacre_shards::config::md5::Md5;
+use nacre_shards::durable::applies::Apply;
 use nacre_shards::durable::baseline::Unsupported;
 use nacre_shards::durable::question::{StateQuery, StateReply};
 use nacre_shards::key::PUBLIC;
 use nacre_shards::message::answer::{Answer, Reason};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::{self, BatchAction, BatchItem, BatchRequest};
+use nacre_shards::naming::check::Params;
 use nacre_shards::validate;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
-use serde_json::json;
+use serde_json::{Value, json};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Body<T> {
     items: Vec<T>,
+    apply: Option<LogEntry>,
+}
+
+/// An [`Apply`].
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct LogEntry {
+    after: u64,
+    group: String,
+    digest: String,
+    revision: String,
+}
+
+impl LogEntry {
+    fn into_request(self) -> Result<Apply<String>, Refused> {
+        let digest = Md5::parse(&self.digest).ok_or_else(|| {
+            Refused::invalid("invalid digest: expected 32 lower-case hexadecimal digits")
+        })?;
+        Ok(Apply { number: self.after, group: self.group, digest, revision: self.revision })
+    }
 }
 
 /// The fields after `content` are the parameters of a single publish.
@@ -110,7 +134,7 @@ async fn submit(api: &Api, input: &Input<'_>) -> Answered {
     };
     // Counts the items without allocating them.
     validate::batch::count(input.object::<Body<IgnoredAny>>()?.items.len())?;
-    let items = input.object::<Body<Item>>()?.items;
+    let Body { items, apply } = input.object::<Body<Item>>()?;
     for item in &items {
         authorize(api, input, [&item.group_name, &item.data_id]).await?;
     }
@@ -119,6 +143,7 @@ async fn submit(api: &Api, input: &Input<'_>) -> Answered {
     let mut batch = BatchRequest {
         namespace: namespace.to_owned(),
         source: input.text("source"),
+        apply: apply.map(LogEntry::into_request).transpose()?,
         dry_run,
         items: items.into_iter().map(|item| item.into_request(namespace)).collect(),
     };
@@ -153,9 +178,12 @@ async fn authorize(api: &Api, input: &Input<'_>, [group, name]: [&str; 2]) -> Re
     })
 }
 
-/// The baselines of the readable configs of a namespace, or why the store keeps none.
+/// The baselines of the readable configs of a namespace and the applies of one source, or why the
+/// store keeps none.
 pub async fn baselines(api: &Api, input: &Input<'_>) -> Answered {
-    let query = StateQuery::Baselines { namespace: namespace(input).into() };
+    let (namespace, group) = (input.required("namespaceId")?.trim(), input.get("groupName"));
+    api.check_names(&Params { namespace: Some(namespace), group, ..Params::default() })?;
+    let query = StateQuery::Baselines { namespace: namespace.into() };
     let StateReply::Baselines(all) = history::ask(api, query).await? else {
         return Err(strange().into());
     };
@@ -165,19 +193,28 @@ pub async fn baselines(api: &Api, input: &Input<'_>) -> Answered {
     });
     let (all, reader) = (all.unwrap_or_default(), Reader::of(api, input));
     let hex = |md5: Md5| String::from_utf8_lossy(&md5.hex()).into_owned();
-    let mut items = Vec::new();
-    for (key, baselines) in all.iter().filter(|(key, _)| reader.may_read_config(key)) {
-        items.extend(baselines.iter().map(|baseline| {
-            json!({
-                "groupName": key.name().group,
-                "dataId": key.name().data_id,
-                "source": &*baseline.source,
-                "md5": hex(baseline.md5),
-                "owner": baseline.is_owner,
-            })
-        }));
-    }
-    let mut body = json!({ "unsupported": unsupported });
-    body["items"] = items.into();
-    Ok(response::json_of(input.version, body.to_string().into()))
+    let mut readable = Vec::new();
+    for_each(all.baselines.iter(), |(key, baselines)| {
+        if reader.may_read_config(key) {
+            readable.extend((0..baselines.len()).map(|at| (key.clone(), baselines.clone(), at)));
+        }
+    })
+    .await;
+    let log = all.applies.get(&*input.text("source")).into_iter().flat_map(|log| log.iter());
+    let applies = log.filter(|apply| apply.overlaps(group.unwrap_or_default())).map(|apply| {
+        let Apply { number, group, digest, revision } = apply;
+        json!({ "number": number, "group": group, "digest": hex(*digest), "revision": revision })
+    });
+    let (unsupported, applies) = (json!(unsupported), applies.collect::<Value>());
+    let head = format!(r#"{{"unsupported":{unsupported},"applies":{applies},"items":"#);
+    let document = Document::default().text(head).array(readable, move |(key, baselines, at)| {
+        Some(json!({
+            "groupName": key.name().group,
+            "dataId": key.name().data_id,
+            "source": &*baselines[at].source,
+            "md5": hex(baselines[at].md5),
+            "owner": baselines[at].is_owner,
+        }))
+    });
+    Ok(document.text("}").in_envelope().into_reply(input.patience)?)
 }

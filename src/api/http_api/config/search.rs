@@ -20,6 +20,7 @@ use crate::http_api::route::Version;
 use crate::http_api::{Api, Refused, identity, response};
 use nacre_node::jobs::{self, Deadline};
 use nacre_runtime::executor::for_each;
+use nacre_proto::list;
 use nacre_shards::auth::resource::of_config;
 use nacre_shards::auth::{Action, Denial, Kind, Resource};
 use nacre_shards::config::entry::Entry;
@@ -148,7 +149,7 @@ async fn by_names(
 pub async fn list(api: &Api, input: &Input<'_>, exact: bool) -> Answered {
     if input.version != Version::V3 {
         for name in ["dataId", "group"] {
-            required(input, name, input.get(name))?;
+            required(input, name, input.form.get(name))?;
         }
     }
     let (number, size) = paging(input)?;
@@ -243,7 +244,7 @@ fn filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, Refused> 
     let pattern = |text: &str| if exact { Pattern::exact(text) } else { Pattern::of(text) };
     let list = |name: &str, alias: &str| {
         let given = input.either(name, alias).unwrap_or_default();
-        given.split(',').map(str::trim).filter(|item| !item.is_empty())
+        list::entries(given)
     };
     let content = input.either("configDetail", "config_detail").unwrap_or_default();
     let group = input.either("groupName", "group").unwrap_or_default().trim();
@@ -277,14 +278,22 @@ fn filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, Refused> 
     Ok(Filter { data_id, group, ..filter.ignoring_case() })
 }
 
-/// The filter of an export: like that of a list, limited to the given ids if there are any.
+/// The filter of an export: like that of a list, or the given ids if there are any.
 pub fn export_filter(api: &Api, input: &Input<'_>) -> Result<Filter, Refused> {
     let mut filter = filter(api, input, false)?;
     filter.content = Pattern::default();
-    if let Some(text) = input.get("ids") {
-        filter.ids = ids(text)?;
+    let ids = ids(input.get("ids").unwrap_or_default())?;
+    if ids.is_empty() {
+        return Ok(filter);
     }
-    Ok(filter)
+    let Filter { namespace, data_id, group, hidden, .. } = filter;
+    let all = Resource::Item { namespace: &namespace, group: "", kind: Kind::Config, name: "" };
+    // The request was authorized by these names.
+    let (data_id, group) = match api.may(input, Action::Read, &all) {
+        true => Default::default(),
+        false => (data_id, group),
+    };
+    Ok(Filter { namespace, data_id, group, hidden, ids, ..Filter::default() })
 }
 
 /// The namespace of a request.
@@ -341,13 +350,12 @@ pub async fn remove_ids(api: &Api, input: &Input<'_>) -> Answered {
     })
 }
 
-/// Parses a comma-separated list of numbers and sorts it.
+/// Parses a list of numbers and sorts it.
 fn ids(text: &str) -> Result<Vec<u64>, Refused> {
     let number = |text: &str| {
-        let number = text.trim().parse::<u64>();
-        number.map_err(|_| Refused::invalid(format!("For input string: \"{}\"", text.trim())))
+        text.parse::<u64>().map_err(|_| Refused::invalid(format!("For input string: \"{text}\"")))
     };
-    let mut ids = text.split(',').take(IDS_MAX + 1).map(number).collect::<Result<Vec<_>, _>>()?;
+    let mut ids = list::words(text).take(IDS_MAX + 1).map(number).collect::<Result<Vec<_>, _>>()?;
     if ids.len() > IDS_MAX {
         return Err(Refused::invalid(format!("more than {IDS_MAX} ids")));
     }
