@@ -284,10 +284,12 @@ impl Granted {
 
     /// Whether the user may be able to read something in this namespace.
     pub fn reads_in(&self, namespace: &str) -> bool {
-        let mut rows = self.rows.iter().flat_map(|rows| rows.iter());
-        let reads =
-            |row: &Permission| row.action.hold(Action::Read) && row.pattern.reaches_into(namespace);
-        self.is_administrator || rows.any(reads)
+        self.acts_in(Action::Read, namespace)
+    }
+
+    /// Whether the user may have this permission for something in this namespace.
+    pub fn acts_in(&self, action: Action, namespace: &str) -> bool {
+        self.is_administrator || self.within(namespace).any(|(_, rights)| rights.hold(action))
     }
 }
 

@@ -29,12 +29,12 @@ pub struct Scan {
 }
 
 impl Scan {
-    fn walk(&mut self, tables: &Tables, max: usize) {
+    fn walk(&mut self, tables: &Tables, max: usize, is_visible: impl Fn(&ConfigKey) -> bool) {
         let end = (self.next_slot + SCAN_SLOTS_PER_TURN).min(SLOTS);
         while self.next_slot < end {
             let slot = tables.slot(self.next_slot);
             let there = slot.entries().iter().filter(|entry| entry.formal.is_some());
-            for entry in there.filter(|entry| self.pattern.matches(&entry.key)) {
+            for entry in there.filter(|it| self.pattern.matches(&it.key) && is_visible(&it.key)) {
                 self.found.insert(entry.key.clone());
             }
             self.next_slot += 1;

@@ -41,6 +41,10 @@ pub trait FuzzyModule {
     fn timer(slot: u32) -> Timer;
     /// Called when the server has ended a watch, to release state on other cores.
     fn ended(home: &mut HomeState, conn: ConnKey, pattern: Box<str>, turn: &mut Turn<'_>);
+    /// Whether the connection in this slot may learn of a change of a name that it watches.
+    fn discloses(_: &mut HomeState, _slot: u32, _: &Self::Name, _: NameChange) -> bool {
+        true
+    }
     fn sync(request_id: u64, sync: &FuzzySync<'_, Self::Name>) -> Body;
     fn change(request_id: u64, name: &Self::Name, change: NameChange) -> Body;
 }
@@ -204,7 +208,9 @@ impl HomeState {
             && let Some((slot, name, change)) = M::patterns(self).next_told()
         {
             *left -= 1;
-            if let Some(fuzzy) = self.fuzzy_of::<M>(slot) {
+            if M::discloses(self, slot, &name, change)
+                && let Some(fuzzy) = self.fuzzy_of::<M>(slot)
+            {
                 fuzzy.change(&name, change, turn.lived_ms);
                 self.within_bound_or_close::<M>(slot, turn);
                 self.deliver::<M>(slot, left, turn);

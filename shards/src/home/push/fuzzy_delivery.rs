@@ -9,6 +9,7 @@ use crate::limits::UNVERIFIED_NAMES_PER_CONNECTION_MAX;
 use crate::naming::fuzzy::{Name, NameChange, Pattern, Watch};
 use crate::response::naming::{FuzzySync, SyncKind};
 use crate::wheel::{NO_TICK, Tick};
+use std::collections::BTreeSet;
 
 /// Limits and delays of a module's messages, as in Nacos.
 #[derive(Debug, Clone, Copy)]
@@ -38,6 +39,9 @@ pub struct Fuzzy<N> {
     pub(super) deliveries: Vec<Delivery<N>>,
     /// Names that the client has and this node lacks, until a verification round.
     unverified: Vec<N>,
+    /// Names that could be private, and that the client was allowed to see. A deleted name has no
+    /// scope any more, so only the deletions of these are sent.
+    pub(crate) disclosed: BTreeSet<N>,
     pub(super) timer: Tick,
     /// It is in the queue of [`Patterns`](crate::home::push::patterns::Patterns).
     pub(super) queued: bool,
@@ -45,8 +49,8 @@ pub struct Fuzzy<N> {
 
 impl<N> Default for Fuzzy<N> {
     fn default() -> Self {
-        let (watches, deliveries, unverified) = Default::default();
-        Self { watches, deliveries, unverified, timer: NO_TICK, queued: false }
+        let (watches, deliveries, unverified, disclosed) = Default::default();
+        Self { watches, deliveries, unverified, disclosed, timer: NO_TICK, queued: false }
     }
 }
 

@@ -36,7 +36,7 @@ impl ConnectionUsers {
 
     /// Whether changes of this resource may be pushed to a connection. Costs nothing if
     /// authentication is off, otherwise one look-up, some 0.2 µs.
-    fn may_read(
+    pub(crate) fn may_read(
         &self,
         connection: Option<&Connection>,
         tables: &Tables,
@@ -53,6 +53,11 @@ impl ConnectionUsers {
 }
 
 impl HomeState {
+    /// Whether a connection's pushes are subject to a user's permissions.
+    pub(crate) fn has_user(&self, slot: u32) -> bool {
+        self.table.at(slot).is_some_and(|connection| connection.user != END)
+    }
+
     /// Whether a topic's state may be pushed to this subscription. If not, the subscription is
     /// marked as withheld.
     pub(crate) fn may_be_pushed<M: PushModule>(&mut self, index: u32) -> bool {

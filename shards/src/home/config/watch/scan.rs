@@ -1,6 +1,8 @@
 //! Starts, continues and answers scans.
 
 use crate::auth::Kind;
+use crate::auth::resource::of_config;
+use crate::config::class::ConfigClass;
 use crate::home::HomeState;
 use crate::home::config::verify::Unverified;
 use crate::home::config::watch::{Scan, exists, parse_group_key};
@@ -54,6 +56,19 @@ impl FuzzyModule for Configs {
     /// No other core has state of the watch.
     fn ended(_: &mut HomeState, _: ConnKey, _: Box<str>, _: &mut Turn<'_>) {}
 
+    fn discloses(home: &mut HomeState, slot: u32, key: &ConfigKey, change: NameChange) -> bool {
+        if !home.may_be_hidden(slot, key) {
+            return true;
+        }
+        let is_visible = home.is_visible(slot, key);
+        let Some(fuzzy) = home.fuzzy_of::<Self>(slot) else { return false };
+        if change == NameChange::Deleted {
+            return fuzzy.disclosed.remove(key);
+        }
+        fuzzy.disclosed.extend(is_visible.then(|| key.clone()));
+        is_visible
+    }
+
     fn sync(request_id: u64, sync: &FuzzySync<'_, ConfigKey>) -> Body {
         response::config::fuzzy_sync(request_id, sync)
     }
@@ -90,6 +105,18 @@ impl HomeState {
         let found = BTreeSet::new();
         self.scans.push_back(Scan { waiter, watch, pattern, from_nothing, next_slot: 0, found });
         Ok(None)
+    }
+
+    /// Whether a config could belong to another user's private AI resource.
+    fn may_be_hidden(&self, slot: u32, key: &ConfigKey) -> bool {
+        let name = key.name();
+        self.has_user(slot) && !ConfigClass::from_key(name.group, name.data_id).is_user()
+    }
+
+    fn is_visible(&self, slot: u32, key: &ConfigKey) -> bool {
+        let (connection, tables) = (self.table.at(slot), &self.config_tables);
+        !self.may_be_hidden(slot, key)
+            || self.connection_users.may_read(connection, tables, &of_config(key))
     }
 
     /// Whether the limits of the namespace and of the core allow this pattern.
@@ -133,14 +160,18 @@ impl HomeState {
             return;
         }
         let max = self.settings.config.fuzzy_matches_max;
-        scan.walk(&self.config_tables, max);
+        let slot = scan.waiter.conn.slot;
+        scan.walk(&self.config_tables, max, |key| self.is_visible(slot, key));
         if scan.next_slot < SLOTS {
             return self.scans.push_back(scan);
         }
         let Scan { waiter, watch, pattern, from_nothing, mut found, .. } = scan;
         // Also drops configs that vanished during the scan: their own message may have been sent
         // before.
-        found.retain(|key| exists(&self.config_tables, key));
+        found.retain(|key| {
+            exists(&self.config_tables, key)
+                && Configs::discloses(self, slot, key, NameChange::Added)
+        });
         let is_over = found.len() > max;
         while found.len() > max {
             found.pop_last();
@@ -156,7 +187,9 @@ impl HomeState {
         let added = found.iter().filter(is_new).map(|key| (key.clone(), NameChange::Added));
         let mut differences: Vec<_> = added.collect();
         if !is_over {
-            let is_gone = |key: &ConfigKey| !exists(&self.config_tables, key);
+            // A hidden config is reported like a missing one.
+            let is_gone =
+                |key: &ConfigKey| !exists(&self.config_tables, key) || !self.is_visible(slot, key);
             let gone: Vec<_> = known.into_iter().filter(is_gone).collect();
             if self.settings.configs_may_lag && !gone.is_empty() {
                 self.withhold_deletions(waiter.conn.slot, &pattern, gone);
