@@ -10,6 +10,7 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub const MCP_INDEX_GROUP: &str = "mcp-server-versions";
+pub const MCP_SERVICE_GROUP: &str = "mcp-endpoints";
 const AGENT_INDEX_GROUP: &str = "agent";
 
 /// Why no resource is copied if the records of a server cannot be read.
@@ -194,8 +195,8 @@ impl Layout {
         for group in ["mcp-server", "mcp-tools", "mcp-resources"] {
             self.own(id, group, &format!("{mcp_id}-"));
         }
-        self.own(id, "mcp-endpoints", name);
-        self.own(id, "mcp-endpoints", &format!("{name}::"));
+        self.own(id, MCP_SERVICE_GROUP, name);
+        self.own(id, MCP_SERVICE_GROUP, &format!("{name}::"));
     }
 
     fn add_agent_index(&mut self, config: &Name, index: &Value) {

@@ -5,9 +5,10 @@
 //! each of its private MCP servers.
 
 use super::ai;
-use super::ai_layout::{self, MCP_INDEX_GROUP};
+use super::ai_layout::{self, MCP_INDEX_GROUP, MCP_SERVICE_GROUP};
 use super::configs::{Config, LIST, Listing, Name, PAGE_ROWS, Row};
 use super::http::{Fault, Method};
+use super::services::ServiceName;
 use super::side::{Side, rows, text};
 use nacre_shards::config::class::{AI_RECORD_GROUP, is_internal_group};
 use nacre_shards::config::layout::resource_key;
@@ -84,6 +85,24 @@ impl Side {
         }
         let record = self.derived_records(&name.namespace, Some(&name.data_id))?.pop();
         Ok(record.map(|(_, content)| json!({ "content": content, "type": "json" })))
+    }
+
+    /// Whether a service holds the endpoints of a private MCP server, and would be public on the
+    /// other server.
+    ///
+    /// # Errors
+    /// The scope cannot be read.
+    pub fn withholds(&self, other: &Self, service: &ServiceName) -> Result<bool, Fault> {
+        if service.group != MCP_SERVICE_GROUP || !self.is_nacre() || other.is_nacre() {
+            return Ok(false);
+        }
+        let server = service.service.split("::").next().unwrap_or_default();
+        let name = ai_layout::record_name(&service.namespace, &resource_key("mcp", server));
+        let is_private = |side: &Self| -> Result<bool, Fault> {
+            let record = side.config(&name)?.and_then(|it| it.content.parse::<Value>().ok());
+            Ok(record.is_some_and(|record| record["scope"] == "PRIVATE"))
+        };
+        Ok(is_private(self)? && !is_private(other)?)
     }
 
     /// Publishes a config of a resource that has a record. See [`Side::publish`].

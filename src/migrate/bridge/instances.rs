@@ -8,6 +8,7 @@ use super::alive::Alive;
 use super::copies::{self, FORMS, Form, MARK, OWN_KEYS, Record, Records, Step, is_copy};
 use super::discovery::PersistentInstances;
 use super::options::SIDE_NAMES;
+use crate::ai_layout::MCP_SERVICE_GROUP;
 use crate::http::Fault;
 use crate::item::Item;
 use crate::parallel;
@@ -387,13 +388,33 @@ impl<'a> Instances<'a> {
         (lists, lost)
     }
 
+    /// The services whose instances must not be mirrored to a side: those of private MCP servers,
+    /// and those whose scope is unknown.
+    fn withheld(&mut self, to: usize) -> HashSet<ServiceName> {
+        let (origin, target) = (&self.ends[1 - to], self.ends[to].side);
+        let names = origin.known.keys().filter(|name| name.group == MCP_SERVICE_GROUP);
+        let names: Vec<_> = names.cloned().collect();
+        let results = parallel::each(&names, self.jobs, |it| origin.side.withholds(target, it));
+        let mut withheld = HashSet::new();
+        for (name, result) in names.into_iter().zip(results) {
+            let is_withheld = result.unwrap_or_else(|fault| {
+                self.failures.push(format!("scope of service {name}: {fault}"));
+                // Mirrors outlast an outage of their server.
+                !fault.may_pass() || !self.ends[to].records.contains_key(&name)
+            });
+            withheld.extend(is_withheld.then_some(name));
+        }
+        withheld
+    }
+
     /// Makes the copies on each side what the clients of the other one have registered.
     fn settle(&mut self, lists: &Lists, sides: &[usize], now_ms: u64) -> (usize, usize) {
         let (mut steps, none) = (Vec::new(), Records::new());
         for &to in sides {
+            let withheld = self.withheld(to);
             for (name, listed) in &lists[to] {
-                let known = self.ends[1 - to].known.get(name).into_iter().flatten();
-                let originals = known.map(|(_, seen)| &seen.instance);
+                let known = self.ends[1 - to].known.get(name).filter(|_| !withheld.contains(name));
+                let originals = known.into_iter().flatten().map(|(_, seen)| &seen.instance);
                 let records = self.ends[to].records.get(name).unwrap_or(&none);
                 let planned = copies::steps(originals, listed, records, SIDE_NAMES[to], now_ms);
                 let origin = &self.ends[1 - to];

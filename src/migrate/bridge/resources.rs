@@ -46,7 +46,7 @@ enum Problem {
     Conflict(Conflict),
     Failure(String),
     Skipped(String),
-    /// Skipped by the mode, although the options ask for equal servers.
+    /// Not copied, although the options ask for it.
     Unmet(String),
 }
 
@@ -339,8 +339,7 @@ impl<'a> Resources<'a> {
                 if !baseline.as_ref().is_some_and(is_current) {
                     *baseline = Some(self.baseline(snapshot, id, &parts[0])?);
                 }
-                let omission = snapshot.omission(0, id).or(snapshot.omission(1, id));
-                return Ok(omission.map(|reason| Problem::Skipped(format!("{title}: {reason}"))));
+                return Ok(self.omission(snapshot, id));
             }
             Plan::Conflict(reason) => (None, reason),
             Plan::CopyFrom(from) => (Some(from), String::new()),
@@ -380,7 +379,17 @@ impl<'a> Resources<'a> {
         (if is_deletion { &mut self.removed } else { &mut self.copied })[to] += 1;
         self.deleted_ms.extend(is_deletion.then_some(pass.now_ms));
         *baseline = Some(self.baseline(snapshot, id, &parts[from])?);
-        Ok(None)
+        Ok(self.omission(snapshot, id))
+    }
+
+    /// Reports a resource that the other server cannot hold.
+    fn omission(&self, snapshot: &Snapshot<'_>, id: &Id) -> Option<Problem> {
+        let (from, reason) = (0..2).find_map(|at| Some((at, snapshot.omission(at, id)?)))?;
+        let line = format!("{}: {reason}", snapshot.title(id));
+        // After an import from Nacos 3.3, both servers have the private resource.
+        let is_missing = snapshot.omission(1 - from, id).is_none();
+        let is_unmet = is_missing && self.options.mode.writes_to(REPLICAS[1 - from]);
+        Some(if is_unmet { Problem::Unmet(line) } else { Problem::Skipped(line) })
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod observed;
 mod plan;
+mod private;
 
 use super::access::{self, Reading};
 use super::conflicts::{self, Conflict, ConflictList};
@@ -419,6 +420,9 @@ impl<'a> Stored<'a> {
                 queue.remove(&item);
             }
             match result {
+                Ok(observed @ Observed { withheld_from: Some(at), .. }) => {
+                    self.withhold(&observed, at, now_ms)?;
+                }
                 Ok(observed) => writes.extend(self.decide(observed, now_ms)),
                 Err(fault) => self.postpone(&item, Cause::Failure(fault.to_string()), None, now_ms),
             }

@@ -24,6 +24,8 @@ pub struct Observed {
     pub baseline: Option<Baseline<Digest>>,
     /// It is an instance on both servers, whose service or cluster has different settings there.
     pub has_other_settings: bool,
+    /// It is the address of a private MCP server, and would be public on this server.
+    pub withheld_from: Option<usize>,
 }
 
 /// A planned write.
@@ -75,6 +77,14 @@ impl Observed {
             (Item::Config(name), Some(baseline)) => lineage::check(sides, name, baseline, &seen)?,
             _ => None,
         };
+        let mut withheld_from = None;
+        for at in (0..2).filter(|at| readings[*at].content.is_some()) {
+            if let Item::Instance(name, _) = item
+                && sides[at].withholds(sides[1 - at], name)?
+            {
+                withheld_from = Some(1 - at);
+            }
+        }
         let id = conflicts::id(item, &seen);
         Ok(Self {
             item: item.clone(),
@@ -84,6 +94,7 @@ impl Observed {
             lineage_conflict,
             baseline,
             has_other_settings,
+            withheld_from,
         })
     }
 

@@ -1,0 +1,53 @@
+//! Keeps the fixed addresses of private MCP servers off a server that has no scopes.
+
+use super::observed::Observed;
+use super::{Cause, Stored};
+use crate::bridge::options::{REPLICAS, SIDE_NAMES};
+use crate::item::Item;
+use crate::state::{StateError, write_record};
+use nacre_reconcile::Baseline;
+use nacre_reconcile::instance::Registrations;
+use serde_json::json;
+
+impl Stored<'_> {
+    /// Reports an address that server `at` must not get. Removes the copy that the bridge made
+    /// there while the MCP server was public.
+    pub(super) fn withhold(
+        &mut self,
+        observed: &Observed,
+        at: usize,
+        now_ms: u64,
+    ) -> Result<(), StateError> {
+        let Observed { item, id, readings, baseline, .. } = observed;
+        let is_unmet = self.options.mode.writes_to(REPLICAS[at]);
+        let write = format!("its MCP server is private; the {} server has no scopes", SIDE_NAMES[at]);
+        let mut cause = Cause::Skipped { write, is_unmet };
+        let mut there = readings[at].version.digest;
+        let is_copy = there.is_some() && baseline.as_ref().is_some_and(|it| it.digest == there);
+        if let Item::Instance(name, place) = item
+            && is_copy
+            && is_unmet
+            && !self.options.dry_run
+        {
+            let replaced = json!(readings[at].content);
+            self.directory.log_writes(&write_record("delete", SIDE_NAMES[at], item, &replaced))?;
+            match self.sides[at].deregister(name, place, false) {
+                Ok(()) => (there, self.report.removed[at]) = (None, self.report.removed[at] + 1),
+                Err(fault) => cause = Cause::Failure(fault.to_string()),
+            }
+        }
+        // Its absence must not be copied back as a deletion when the MCP server is public again.
+        if there.is_none() && baseline.as_ref().is_some_and(|it| it.digest.is_some()) {
+            let baseline = Baseline {
+                cluster: self.cluster(),
+                digest: None,
+                local_revision: None,
+                remote_revision: None,
+                pending: None,
+            };
+            self.record_with(item, baseline, Registrations::default());
+        }
+        self.postpone(item, cause, Some(id), now_ms);
+        Ok(())
+    }
+}
