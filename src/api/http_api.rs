@@ -224,7 +224,8 @@ impl Api {
             Found::Nothing => Box::pin(consul::serve(&self, ends, &head, body, &mut number)).await,
         };
         let reply = response::secured(reply, self.is_console);
-        let reply = reply::compressed(reply, decodable_encodings(&head));
+        let reply = if self.is_registry { extension::cross_origin(reply) } else { reply };
+        let reply = reply::compressed(reply, decodable_encodings(&head.headers));
         let took_us = epoch.elapsed_us().saturating_sub(begun_us);
         counted.path(number, head.method.as_str(), reply.status().as_u16(), took_us);
         if let Some(series) = series {

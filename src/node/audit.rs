@@ -226,6 +226,17 @@ pub fn mark_failed() {
     current().inspect(|request| request.has_failed.set(true));
 }
 
+/// Records that the current request was denied a resource, although it may respond with success.
+pub fn record_denial(resource: &Resource<'_>, denial: Denial) {
+    let Some(request) = current() else { return };
+    request.needs_record.set(false);
+    if rate_limit::admit(&request.source.from) {
+        request.change.borrow_mut().object = object(resource);
+        let outcome = Outcome::from_status(denial.status(), denial.text());
+        request.record(&request.change.borrow(), &outcome);
+    }
+}
+
 /// Records the current request before it takes effect, because it may disable the audit log.
 pub fn record_in_advance() {
     if let Some(request) = current() {

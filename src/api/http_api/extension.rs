@@ -3,6 +3,7 @@
 
 pub use super::encoding::{text, unmarked};
 pub use super::input::Input;
+pub use super::request::decodable_encodings;
 pub use super::response::{failure, result};
 
 use super::operation::{BoxedHandler, Handler, Requirement};
@@ -13,7 +14,7 @@ use nacre_node::reactor::read_barrier::ReadBarrier;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_shards::config::rules::Rules;
 use nacre_shards::config::table::Tables;
-use nacre_transport::http1::{StatusCode, pause, reply};
+use nacre_transport::http1::{StatusCode, header, pause, reply};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
@@ -122,6 +123,13 @@ pub fn handler(
         })
     });
     Handler::Boxed(Box::leak(handler))
+}
+
+/// Lets pages of any origin read a response of the registry port, which serves only public data.
+pub(super) fn cross_origin(reply: Reply) -> Reply {
+    let reply = reply::and(reply, header::ACCESS_CONTROL_ALLOW_ORIGIN, "*");
+    let reply = reply::and(reply, header::ACCESS_CONTROL_ALLOW_METHODS, "GET, HEAD, OPTIONS");
+    reply::and(reply, header::ACCESS_CONTROL_ALLOW_HEADERS, "Authorization, Content-Type")
 }
 
 /// The registry port's response to an unknown path.

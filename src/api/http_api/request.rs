@@ -19,10 +19,11 @@ pub(super) fn text_of(head: &Parts, name: header::HeaderName) -> Option<&str> {
 }
 
 /// The request's `Accept-Encoding`, unless it comes from a client that may not honour it.
-pub(super) fn decodable_encodings(head: &Parts) -> Option<&str> {
-    let agent = text_of(head, header::USER_AGENT).unwrap_or_default();
-    let has_client_version = head.headers.contains_key("client-version");
-    text_of(head, header::ACCEPT_ENCODING)
+pub fn decodable_encodings(headers: &header::HeaderMap) -> Option<&str> {
+    let text = |name| headers.get(name)?.to_str().ok();
+    let agent = text(header::USER_AGENT).unwrap_or_default();
+    let has_client_version = headers.contains_key("client-version");
+    text(header::ACCEPT_ENCODING)
         .filter(|accepted| !nacre_proto::quirks::may_lack_gzip(agent, has_client_version, accepted))
 }
 
