@@ -3,21 +3,24 @@
 mod card;
 mod endpoints;
 mod layout;
+mod security;
 
-use crate::Action::{Read, Write};
+use crate::Action::Write;
 use crate::Verb::{Delete, Get, Post, Put};
+use crate::cache::Entry;
 use crate::lifecycle::{ResourceType, Resources};
 use crate::record::{Record, Version};
 use crate::store::{File, Key, Store};
-use crate::{Context, Error, Response, Result, Route, Rpc, search};
+use crate::{Context, Document, Error, Response, Result, Route, Rpc, document, search, work};
 use card::{Content, Registration};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 pub fn rpcs() -> Vec<Rpc> {
     const NAME: &str = "agentName";
     const ENDPOINT: &str = "AgentEndpointResponse";
     vec![
-        Rpc::new("QueryAgentCardRequest", "QueryAgentCardResponse", Read, NAME, query_rpc),
+        Rpc::query(["QueryAgentCardRequest", "QueryAgentCardResponse"], NAME, "agentCardDetailInfo", query_rpc),
         Rpc::new("ReleaseAgentCardRequest", "ReleaseAgentCardResponse", Write, NAME, release),
         Rpc::new("AgentEndpointRequest", ENDPOINT, Write, NAME, endpoints::single).ephemeral(),
         Rpc::new("BatchAgentEndpointRequest", ENDPOINT, Write, NAME, endpoints::batch).ephemeral(),
@@ -63,8 +66,12 @@ impl ResourceType for Agent {
         Ok(Vec::from_iter(latest.map(|content| layout::index_file(record, content))))
     }
 
-    fn foreign_names(store: &Store, namespace: &str) -> Vec<String> {
+    fn foreign_names(store: &Store, namespace: &str) -> Result<BTreeSet<String>> {
         layout::names(store, namespace)
+    }
+
+    fn foreign_keys(_: &Store, record: &Record, version: &Version) -> Result<Vec<Key>> {
+        Ok(vec![layout::card_key(&record.name, &version.version)])
     }
 
     fn foreign_record(
@@ -95,7 +102,7 @@ fn registration(cx: &Context) -> Result<Option<Registration>> {
 }
 
 /// Nacos' `AgentCardDetailInfo`.
-async fn query(cx: &Context, wanted: Option<&str>, registration: Option<&str>) -> Result<Value> {
+async fn query(cx: &Context, wanted: Option<&str>, registration: Option<&str>) -> Result<Document> {
     let (name, resources) = (cx.required("agentName")?, Resources::<Agent>::new(cx));
     let registration = registration.map(Registration::parse).transpose()?;
     let record = resources.get(name).await?;
@@ -103,27 +110,35 @@ async fn query(cx: &Context, wanted: Option<&str>, registration: Option<&str>) -
         let version = wanted.unwrap_or("latest");
         Error::not_found(format!("version `{version}` of agent `{name}` not found"))
     })?;
-    let content = resources.content(&record, version).await?;
-    let mut card = content.to_json();
-    if registration.unwrap_or(content.registration) == Registration::Service {
+    let encode = |content: Content| {
+        // An earlier release may have stored it with fewer of the other form's members.
+        let mut card = Content::new(content.card, content.registration)?.into_json();
+        let names = endpoints::ADDRESS_MEMBERS.into_iter().chain(["registrationType"]);
+        let variable = names.map(|name| (name, document::remove(&mut card, name))).collect();
+        Ok(Entry::new(work::encode(b"", &card, b"")?, variable))
+    };
+    let entry = resources.derived((&record, version), "card", encode).await?;
+    let mut card = entry.copy_tree()?;
+    let own = || Registration::parse(card["registrationType"].as_str().unwrap_or_default());
+    if registration.map_or_else(own, Ok)? == Registration::Service {
         endpoints::inject(cx, name, &version.version, &mut card).await?;
     }
     card["latestVersion"] = record.latest().is_some_and(|it| it.version == version.version).into();
-    Ok(card)
+    Document::new(&entry.encoded, &card)
 }
 
-async fn query_rpc(cx: &Context) -> Result<Value> {
+async fn query_rpc(cx: &Context) -> Result<Document> {
     let (mut version, mut registration) = (cx.param("version"), cx.param("registrationType"));
     // `get_agent_card` of the Python SDK 3.2.0 sends each of the two in the other's place.
     let is_registration = |text: &str| Registration::parse(text).is_ok();
     if version.is_none_or(is_registration) && !registration.is_some_and(is_registration) {
         (version, registration) = (registration, version);
     }
-    Ok(json!({"agentCardDetailInfo": query(cx, version, registration).await?}))
+    query(cx, version, registration).await
 }
 
 async fn get(cx: &Context) -> Result<Response> {
-    Ok(Response::data(query(cx, optional(cx, "version"), optional(cx, "registrationType")).await?))
+    query(cx, optional(cx, "version"), optional(cx, "registrationType")).await?.into_response()
 }
 
 /// Stores a version that does not exist yet. `check` may reject the agent's current state.
@@ -148,7 +163,7 @@ async fn add_version(
 /// Every replica of an agent releases its card when it starts, so a version that exists is no
 /// error.
 async fn release(cx: &Context) -> Result<Value> {
-    let content = Content::from_request(cx, registration(cx)?.unwrap_or(Registration::Service))?;
+    let content = Content::from_request(cx, registration(cx)?.unwrap_or(Registration::Service)).await?;
     let (name, version) = (content.name().to_owned(), content.version().to_owned());
     let as_latest = cx.flag("setAsLatest")?.unwrap_or(false);
     match add_version(cx, content, as_latest, |_| Ok(())).await {
@@ -162,7 +177,7 @@ async fn release(cx: &Context) -> Result<Value> {
 }
 
 async fn create(cx: &Context) -> Result<Response> {
-    let content = Content::from_request(cx, registration(cx)?.unwrap_or(Registration::Url))?;
+    let content = Content::from_request(cx, registration(cx)?.unwrap_or(Registration::Url)).await?;
     let check = |record: &Record| match record.is_new() {
         true => Ok(()),
         false => Err(Error::conflict(format!("agent `{}` already exists", record.name))),
@@ -173,7 +188,7 @@ async fn create(cx: &Context) -> Result<Response> {
 
 /// Adds a version, or changes the registration type or the latest mark of one. Cards are immutable.
 async fn update(cx: &Context) -> Result<Response> {
-    let mut content = Content::from_request(cx, Registration::Url)?;
+    let mut content = Content::from_request(cx, Registration::Url).await?;
     let (name, version) = (content.name().to_owned(), content.version().to_owned());
     let as_latest = cx.flag("setAsLatest")?.unwrap_or(false);
     let resources = Resources::<Agent>::new(cx);
@@ -186,7 +201,7 @@ async fn update(cx: &Context) -> Result<Response> {
         add_version(cx, content, as_latest, |_| Ok(())).await?;
         return Ok(Response::ok());
     }
-    if content.card != base.card {
+    if content.card != Content::new(base.card, base.registration)?.card {
         return Err(Error::conflict(format!(
             "version `{version}` of agent `{name}` has a different card; publish a new version"
         )));

@@ -6,7 +6,7 @@ use crate::bundle::{self, Bundle, BundleType, Manifest, layout, read};
 use crate::lifecycle::{ResourceType, Resources, parse_tags};
 use crate::record::{Record, Scope, Version};
 use crate::store::{File, Key};
-use crate::{Context, Error, Response, Result, Route, search};
+use crate::{Context, Error, Response, Result, Route, search, work};
 use serde_json::{Map, Value, json};
 
 const GROUP_PREFIX: &str = "agentspec__";
@@ -39,7 +39,7 @@ async fn get(cx: &Context) -> Result<Response> {
     let record = Resources::<AgentSpec>::new(cx).get(cx.required("name")?).await?;
     let version = read::resolve(cx, &record)?;
     let headers = ["x-nacos-agentspec-md5", "x-nacos-agentspec-resolved-version"];
-    let card = read::card::<AgentSpec>(cx, &record, version, |_| {});
+    let card = read::card::<AgentSpec>(cx, &record, version, true);
     read::conditional(cx, version, headers, card).await
 }
 
@@ -50,11 +50,7 @@ async fn search(cx: &Context) -> Result<Response> {
 /// A card whose resources have no content.
 async fn version_meta(cx: &Context) -> Result<Response> {
     let record = Resources::<AgentSpec>::new(cx).get(cx.required("agentSpecName")?).await?;
-    let clear = |bundle: &mut Bundle| {
-        let resources = bundle.files.iter_mut().filter(|(path, _)| *path != AgentSpec::MAIN_FILE);
-        resources.for_each(|(_, file)| file.content.clear());
-    };
-    read::card::<AgentSpec>(cx, &record, read::select(&record, cx.param("version"))?, clear).await
+    read::card::<AgentSpec>(cx, &record, read::select(&record, cx.param("version"))?, false).await
 }
 
 fn index_key(record: &Record) -> Key {
@@ -145,7 +141,7 @@ impl BundleType for AgentSpec {
     }
 
     fn manifest(text: &str, _: &Files) -> Result<Manifest> {
-        let members: Map<String, Value> = serde_json::from_str(text).map_err(|error| {
+        let members: Map<String, Value> = work::parse(text.as_bytes())?.map_err(|error| {
             Error::invalid(format!("manifest.json is not a JSON object: {error}"))
         })?;
         let manifest = Value::Object(members);

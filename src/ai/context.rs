@@ -1,22 +1,21 @@
 //! One request, over HTTP or gRPC: its caller, namespace and parameters.
 
+use crate::parameters::{self, Parameters};
 use crate::record::{Record, Scope};
 use crate::store::{Instance, Service, Store};
-use crate::{Action, Error, Result};
-use nacre_api::http_api::extension::Backend;
-use nacre_auth::ext_authz::Via;
-use nacre_auth::token::Claims;
-use nacre_node::reactor::payload_calls::Connection;
+use crate::worker::{self, Core, Session};
+use crate::{Action, Error, Result, metrics, work};
+use futures_util::future::LocalBoxFuture;
+use nacre_node::audit;
 use nacre_proto::naming::{BatchInstanceRequest, InstanceRequest};
 use nacre_proto::request::Request;
+use nacre_runtime::heap;
 use nacre_shards::auth::resource::{of_ai, of_service};
 use nacre_shards::auth::{Denial, Resource, Subject};
 use nacre_shards::key::PUBLIC;
 use nacre_transport::http1::form::Part;
-use nacre_transport::http1::header::HeaderMap;
 use serde::de::DeserializeOwned;
-use serde_json::{Map, Value};
-use std::net::IpAddr;
+use serde_json::Value;
 use std::rc::Rc;
 
 /// Items of one page.
@@ -28,19 +27,13 @@ pub enum Caller {
     Unauthenticated,
     /// No credentials, where that is allowed. Reads public resources only.
     Anonymous,
-    User(Rc<Claims>),
-}
-
-#[derive(Debug)]
-pub enum Parameters {
-    Http { form: Vec<(String, String)>, files: Vec<Part>, headers: HeaderMap },
-    Grpc { members: Map<String, Value>, connection: Connection },
+    User(Subject),
 }
 
 #[derive(Debug)]
 struct Shared {
     caller: Caller,
-    source: IpAddr,
+    has_policy_service: bool,
     action: Action,
     parameters: Parameters,
     store: Store,
@@ -66,36 +59,56 @@ impl Page {
     }
 }
 
-impl Context {
-    pub fn new(
-        backend: Backend,
-        (caller, source): (Caller, IpAddr),
-        action: Action,
-        parameters: Parameters,
-    ) -> Self {
-        let user = if let Caller::User(claims) = &caller { &*claims.user.name } else { "" };
-        let store = Store::new(backend, user, source);
-        let shared = Rc::new(Shared { caller, source, action, parameters, store });
-        let context = Self { namespace: String::new(), shared };
-        context.in_namespace(context.param("namespaceId").unwrap_or_default())
-    }
+/// The namespace with this ID; the default one if it is blank.
+pub fn namespace(id: &str) -> &str {
+    Some(id.trim()).filter(|id| !id.is_empty()).unwrap_or(PUBLIC)
+}
 
+/// An authorized request on its core.
+pub struct Admitted {
+    pub session: Session,
+    pub caller: Caller,
+    pub action: Action,
+    /// Whether it changes replicated state.
+    pub is_durable: bool,
+    pub parameters: Parameters,
+}
+
+impl Admitted {
+    /// Runs `handler` on the registry's thread, once the tables are current.
+    pub async fn handle<T: Send + 'static>(
+        self,
+        handler: impl FnOnce(Context) -> LocalBoxFuture<'static, Result<T>> + Send + 'static,
+    ) -> Result<T> {
+        let Self { session, caller, action, is_durable, parameters } = self;
+        let namespace = namespace(parameters.get("namespaceId").map_or("", |id| id)).to_owned();
+        let store = Store::begin(&session, &namespace, is_durable).await?;
+        let has_policy_service = session.backend.authenticator.ext_authz().is_some();
+        let start = move |core: Core| -> LocalBoxFuture<'static, Result<T>> {
+            Box::pin(async move {
+                // A write keeps copies of its parameters while it waits for the log.
+                let _reservation = work::reserve(parameters.bytes() * work::COPIES)?;
+                let store = store(core);
+                let shared = Shared { caller, has_policy_service, action, parameters, store };
+                handler(Context { namespace, shared: Rc::new(shared) }).await
+            })
+        };
+        worker::run(session, Box::new(start)).await
+    }
+}
+
+impl Context {
     pub fn namespace(&self) -> &str {
         &self.namespace
     }
 
     /// The same request in another namespace.
-    pub fn in_namespace(&self, namespace: &str) -> Self {
-        let namespace = Some(namespace.trim()).filter(|id| !id.is_empty()).unwrap_or(PUBLIC);
-        Self { namespace: namespace.to_owned(), shared: Rc::clone(&self.shared) }
-    }
-
-    fn claims(&self) -> Option<&Claims> {
-        if let Caller::User(claims) = &self.shared.caller { Some(claims) } else { None }
+    pub fn in_namespace(&self, id: &str) -> Self {
+        Self { namespace: namespace(id).to_owned(), shared: Rc::clone(&self.shared) }
     }
 
     fn subject(&self) -> Option<&Subject> {
-        self.claims().map(|claims| &claims.user)
+        if let Caller::User(subject) = &self.shared.caller { Some(subject) } else { None }
     }
 
     /// The authenticated user; empty if there is none.
@@ -109,49 +122,35 @@ impl Context {
     }
 
     pub fn now_ms(&self) -> u64 {
-        self.store().backend().authenticator.now().unix_ms
+        self.store().now().unix_ms
     }
 
     pub fn store(&self) -> &Store {
         &self.shared.store
     }
 
-    /// A parameter that is present and not blank.
-    pub fn param(&self, name: &str) -> Option<&str> {
-        self.raw_param(name).filter(|value| !value.trim().is_empty())
+    /// Whether the parameters are too large to be processed outside a job.
+    pub fn is_large(&self) -> bool {
+        self.shared.parameters.bytes() > work::INLINE_BYTES_MAX
     }
 
-    /// A parameter, even if it is blank.
-    pub fn raw_param(&self, name: &str) -> Option<&str> {
-        match &self.shared.parameters {
-            Parameters::Http { form, .. } => {
-                form.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
-            }
-            Parameters::Grpc { members, .. } => members.get(name)?.as_str(),
-        }
+    /// A parameter that is present and not blank.
+    pub fn param(&self, name: &str) -> Option<&str> {
+        self.shared.parameters.get(name).map(|value| &**value)
     }
 
     /// The non-blank values of a repeatable parameter.
     pub fn params(&self, name: &str) -> Vec<&str> {
-        let Parameters::Http { form, .. } = &self.shared.parameters else {
-            return self.param(name).into_iter().collect();
-        };
-        let is_wanted = |(key, value): &&(String, String)| key == name && !value.trim().is_empty();
-        form.iter().filter(is_wanted).map(|(_, value)| value.as_str()).collect()
+        let values = self.shared.parameters.values.iter().filter(|(key, _)| key == name);
+        values.map(|(_, value)| &**value).filter(|value| !value.trim().is_empty()).collect()
     }
 
     pub fn required(&self, name: &str) -> Result<&str> {
         self.param(name).ok_or_else(|| Error::missing(name))
     }
 
-    /// The member of a gRPC request, unless it is null or a string.
-    fn structured(&self, name: &str) -> Option<&Value> {
-        let Parameters::Grpc { members, .. } = &self.shared.parameters else { return None };
-        members.get(name).filter(|value| !value.is_null() && !value.is_string())
-    }
-
     pub fn flag(&self, name: &str) -> Result<Option<bool>> {
-        let Some(text) = self.param(name) else { return self.json(name) };
+        let Some(text) = self.param(name) else { return Ok(None) };
         match text.trim().to_ascii_lowercase().as_str() {
             "true" | "on" | "yes" | "1" => Ok(Some(true)),
             "false" | "off" | "no" | "0" => Ok(Some(false)),
@@ -160,27 +159,44 @@ impl Context {
     }
 
     pub fn integer(&self, name: &str) -> Result<Option<i64>> {
-        let Some(text) = self.param(name) else { return self.json(name) };
+        let Some(text) = self.param(name) else { return Ok(None) };
         let invalid = |_| Error::invalid(format!("parameter '{name}' must be an integer"));
         text.trim().parse().map(Some).map_err(invalid)
     }
 
     /// JSON in a form field, or a member of the gRPC request. `null` counts as absent.
-    pub fn json<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>> {
-        let parsed = match (self.structured(name), self.param(name)) {
-            (Some(value), _) => T::deserialize(value).map(Some),
-            (None, Some(text)) => serde_json::from_str(text),
-            (None, None) => Ok(None),
+    pub async fn json<T: DeserializeOwned + Send + 'static>(
+        &self,
+        name: &'static str,
+    ) -> Result<Option<T>> {
+        let Some(text) = self.shared.parameters.get(name).cloned() else { return Ok(None) };
+        let is_large = text.len() > work::INLINE_BYTES_MAX;
+        let parse = move || {
+            // One copy more than a read needs, so that what is stored can be read back.
+            let bytes = work::tree_bytes(text.as_bytes()).saturating_mul(work::COPIES + 1);
+            if bytes as u64 > heap::limit() {
+                metrics::limit_reached("parsed_bytes");
+                return Err(Error::too_large(format!(
+                    "parameter '{name}' has too many elements: it needs {} MiB of memory, and \
+                     this node allows {} MiB",
+                    bytes >> 20,
+                    heap::limit() >> 20
+                )));
+            }
+            let _reservation = work::reserve(bytes)?;
+            serde_json::from_str(&text).map_err(|error| {
+                let reason = parameters::reason(&error);
+                Error::invalid(format!("parameter '{name}' is invalid: {reason}"))
+            })
         };
-        parsed.map_err(|error| {
-            // The error may quote a value of any length.
-            let reason: String = error.to_string().chars().take(256).collect();
-            Error::invalid(format!("parameter '{name}' is invalid: {reason}"))
-        })
+        work::compute(is_large, parse).await?
     }
 
-    pub fn required_json<T: DeserializeOwned>(&self, name: &str) -> Result<T> {
-        self.json(name)?.ok_or_else(|| Error::missing(name))
+    pub async fn required_json<T: DeserializeOwned + Send + 'static>(
+        &self,
+        name: &'static str,
+    ) -> Result<T> {
+        self.json(name).await?.ok_or_else(|| Error::missing(name))
     }
 
     pub fn page(&self, default_size: usize) -> Result<Page> {
@@ -197,48 +213,64 @@ impl Context {
 
     /// A file of a multipart body.
     pub fn file(&self, name: &str) -> Option<&Part> {
-        let Parameters::Http { files, .. } = &self.shared.parameters else { return None };
-        files.iter().find(|part| part.name == name)
+        self.shared.parameters.files.iter().find(|part| part.name == name)
     }
 
     pub fn header(&self, name: &str) -> Option<&str> {
-        let Parameters::Http { headers, .. } = &self.shared.parameters else { return None };
-        headers.get(name)?.to_str().ok().filter(|value| !value.trim().is_empty())
+        let value = self.shared.parameters.headers.get(name)?;
+        value.to_str().ok().filter(|value| !value.trim().is_empty())
     }
 
     /// Checks the caller's permissions, without the policy service.
     fn decide(&self, action: Action, resource: &Resource<'_>) -> Result<(), Denial> {
-        let authenticator = &self.store().backend().authenticator;
         match &self.shared.caller {
-            Caller::User(claims) => authenticator.decide(&claims.user, action, resource),
+            Caller::User(user) => self.store().identities().decide(user, action, resource),
             Caller::Anonymous if action == Action::Write => Err(Denial::Forbidden),
             Caller::Anonymous | Caller::Unauthenticated => Ok(()),
         }
     }
 
-    /// Checks the caller's permissions and asks the policy service. An empty name stands for all.
-    pub async fn check(&self, action: Action, name: &str) -> Result<(), Denial> {
-        self.check_resource(action, &of_ai(&self.namespace, name)).await
-    }
-
-    async fn check_resource(&self, action: Action, resource: &Resource<'_>) -> Result<(), Denial> {
+    async fn check(&self, action: Action, resource: &Resource<'_>) -> Result<()> {
         self.decide(action, resource)?;
-        let via = match self.shared.parameters {
-            Parameters::Http { .. } => Via::Http,
-            Parameters::Grpc { .. } => Via::Grpc,
+        let (&Resource::Item { namespace, group, kind, name }, true) =
+            (resource, self.shared.has_policy_service)
+        else {
+            return Ok(());
         };
-        let authenticator = &self.store().backend().authenticator;
-        authenticator.consult(self.claims(), (action, resource), (self.shared.source, via)).await
+        let parts = [namespace, group, name].map(str::to_owned);
+        let consult = move |session: Rc<Session>| async move {
+            let [namespace, group, name] = &parts;
+            session.consult(action, &Resource::Item { namespace, group, kind, name }).await
+        };
+        Ok(self.store().core().call(consult).await??)
     }
 
+    /// Checks the caller's permissions and asks the policy service. An empty name stands for all.
     pub async fn authorize(&self, action: Action, name: &str) -> Result<()> {
-        Ok(self.check(action, name).await?)
+        self.check(action, &of_ai(&self.namespace, name)).await
+    }
+
+    /// Rejects a caller who can write nothing in the namespace. For a request that names its
+    /// resource only inside a document, before that is parsed.
+    pub fn authorize_any_write(&self) -> Result<()> {
+        let may_write = |user| {
+            self.store().identities().granted(user).acts_in(Action::Write, &self.namespace)
+        };
+        if self.subject().is_none_or(may_write) { Ok(()) } else { Err(Denial::Forbidden.into()) }
+    }
+
+    /// Writes the audit record of a denial that does not fail the request.
+    pub async fn audit_denial(&self, name: &str) -> Result<()> {
+        let (namespace, name) = (self.namespace.clone(), name.to_owned());
+        let record =
+            |_| async move { audit::record_denial(&of_ai(&namespace, &name), Denial::Forbidden) };
+        self.store().core().call(record).await
     }
 
     /// Checks the caller's permission for a service of the naming module.
     pub async fn authorize_service(&self, action: Action, service: &Service) -> Result<()> {
         let key = service.to_name().key_of_named()?;
-        Ok(self.check_resource(action, &of_service(&key)).await?)
+        self.check(action, &of_service(&key)).await
     }
 
     /// A private resource is visible only to its owner and to administrators.
@@ -247,9 +279,8 @@ impl Context {
             || match &self.shared.caller {
                 Caller::Unauthenticated => true,
                 Caller::Anonymous => false,
-                Caller::User(claims) => {
-                    *claims.user.name == record.owner
-                        || self.store().backend().authenticator.is_administrator(&claims.user)
+                Caller::User(user) => {
+                    *user.name == record.owner || self.store().identities().is_administrator(user)
                 }
             }
     }
@@ -288,12 +319,15 @@ impl Context {
     }
 
     async fn on_connection(&self, request: Request<'static>) -> Result<()> {
-        let Parameters::Grpc { connection, .. } = &self.shared.parameters else {
-            return Err(Error::unsupported("endpoints can be registered over gRPC only"));
+        let user = self.subject().cloned();
+        let call = |session: Rc<Session>| async move {
+            let Some(connection) = &session.connection else {
+                return Err(Error::unsupported("endpoints can be registered over gRPC only"));
+            };
+            let body = connection.call(user, request).await;
+            body.ok_or_else(|| Error::busy("the registration timed out; retry"))
         };
-        let Some(body) = connection.call(self.subject().cloned(), request).await else {
-            return Err(Error::busy("the registration timed out; retry"));
-        };
+        let body = self.store().core().call(call).await??;
         if body.error_code == 0 {
             return Ok(());
         }

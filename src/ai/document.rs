@@ -1,7 +1,7 @@
 //! Users' JSON documents. They are kept as trees, so that unknown members are preserved; the
 //! members that typed clients parse are checked, because one bad document would fail their lists.
 
-use crate::{Context, Error, Result};
+use crate::{Context, Error, Result, work};
 use chrono::{DateTime, SecondsFormat};
 use serde_json::Value;
 
@@ -55,10 +55,10 @@ impl Shape {
     }
 
     /// Reads and checks a JSON parameter.
-    pub fn read(self, cx: &Context, name: &str) -> Result<Option<Value>> {
-        let mut value = cx.json::<Value>(name)?.filter(|value| !value.is_null());
-        value.as_mut().map(|value| self.conform(name, value)).transpose()?;
-        Ok(value)
+    pub async fn read(self, cx: &Context, name: &'static str) -> Result<Option<Value>> {
+        let Some(mut value) = cx.json::<Value>(name).await? else { return Ok(None) };
+        let conform = move || self.conform(name, &mut value).map(|()| Some(value));
+        work::compute(cx.is_large(), conform).await?
     }
 }
 
@@ -94,6 +94,26 @@ pub fn compact(members: Value) -> Value {
 /// An object with those of the named members that `object` has.
 pub fn pick(object: &Value, names: &[&str]) -> Value {
     compact(names.iter().map(|name| (*name, object[name].clone())).collect())
+}
+
+/// Sets a member of an object if it is absent or empty.
+pub fn fill(object: &mut Value, name: &str, value: Value) {
+    if object.is_object() && !value.is_null() && (object[name].is_null() || object[name] == "") {
+        object[name] = value;
+    }
+}
+
+/// The items of a member that is an array.
+pub fn items_mut<'a>(object: &'a mut Value, name: &str) -> &'a mut [Value] {
+    object.get_mut(name).and_then(Value::as_array_mut).map_or(&mut [], Vec::as_mut_slice)
+}
+
+/// A text of at most `chars_max` characters. A longer one ends with an ellipsis.
+pub fn shortened(text: &str, chars_max: usize) -> String {
+    match text.chars().nth(chars_max) {
+        Some(_) => text.chars().take(chars_max - 1).chain(['…']).collect(),
+        None => text.to_owned(),
+    }
 }
 
 /// A port, given as a number or as text.

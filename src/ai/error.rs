@@ -77,6 +77,11 @@ impl Error {
         self.reason == Reason::Conflict
     }
 
+    /// Whether a retry may succeed.
+    pub fn is_busy(&self) -> bool {
+        self.reason == Reason::Busy
+    }
+
     /// The HTTP status, and the `errorCode` on gRPC.
     pub fn status(&self) -> u16 {
         if self.is_not_modified { 304 } else { self.reason.number() }

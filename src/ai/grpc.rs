@@ -1,7 +1,10 @@
 //! Serves the AI requests of Nacos' gRPC, each in a task.
 
-use crate::context::{Caller, Parameters};
-use crate::{Action, Context, Error, Result, Rpc, metrics};
+use crate::context::{self, Admitted, Caller};
+use crate::parameters::Parameters;
+use crate::worker::Session;
+use crate::{Action, Context, Error, Result, Rpc, metrics, work};
+use futures_util::future::LocalBoxFuture;
 use nacre_api::http_api::extension::Backend;
 use nacre_auth::credentials::Kept;
 use nacre_auth::{Credentials, Scope};
@@ -12,7 +15,6 @@ use nacre_runtime::executor;
 use nacre_shards::auth::resource::of_ai;
 use nacre_shards::message::body::{Body, Json};
 use nacre_shards::response::naming::failure_as;
-use serde_json::{Map, Value};
 use std::cell::Cell;
 use std::net::IpAddr;
 use std::pin::pin;
@@ -22,6 +24,9 @@ use std::sync::LazyLock;
 /// Requests in progress on one core, and the bytes of their bodies.
 const REQUESTS_MAX: usize = 4_096;
 const REQUEST_BYTES_MAX: usize = 32 << 20;
+
+/// Larger requests are split into their members in a job.
+const INLINE_BYTES_MAX: usize = 8 << 10;
 
 static RPCS: LazyLock<Vec<Rpc>> = LazyLock::new(crate::rpcs);
 
@@ -86,7 +91,7 @@ fn start(backend: &Backend, load: &Rc<Cell<(usize, usize)>>, call: PayloadCall<'
     // Detached: a write continues if its client disconnects.
     executor::spawn(async move {
         let body = match handle(backend, request).await {
-            Ok(members) => success(rpc.response, members),
+            Ok(json) => Body::new(rpc.response, json),
             Err(error) => failure(rpc.response, &error),
         };
         connection.respond(stream, body);
@@ -95,61 +100,60 @@ fn start(backend: &Backend, load: &Rc<Cell<(usize, usize)>>, call: PayloadCall<'
     .detach();
 }
 
-async fn handle(backend: Backend, request: Request) -> Result<Value> {
+/// Authenticates before it reads the body, and authorizes before any value is parsed.
+async fn handle(backend: Backend, request: Request) -> Result<Json> {
     let Request { rpc, body, credentials, peer, client_ip, connection } = request;
     let (authenticator, credentials) = (backend.authenticator.clone(), credentials.lent());
     let proved = match authenticator.guards(Scope::Clients) {
-        true => authenticator.prove(&credentials, peer).await.map(Caller::User),
-        false => Ok(Caller::Unauthenticated),
+        true => authenticator.prove(&credentials, peer).await.map(Some),
+        false => Ok(None),
     };
-    let (caller, mut denial) = match proved {
-        Ok(caller) => (caller, None),
-        Err(denial) => (Caller::Anonymous, Some(denial)),
-    };
-    let members = match denial {
-        None => serde_json::from_slice(&body).map_err(|error| {
-            Error::invalid(format!("the request is not a JSON object: {error}"))
-        })?,
-        Some(_) => Map::new(),
-    };
-    drop(body);
-    let parameters = Parameters::Grpc { members, connection };
-    let cx = Context::new(backend, (caller, peer), rpc.action, parameters);
-    let name = cx.param(rpc.name_field).unwrap_or_default();
+    let (mut denial, claims) = (proved.as_ref().err().copied(), proved.ok().flatten());
+    let user = claims.as_ref().map_or("", |claims| &claims.user.name);
+    let mut parameters = Parameters::default();
     if denial.is_none() {
-        denial = cx.check(rpc.action, name).await.err();
+        let is_large = body.len() > INLINE_BYTES_MAX;
+        let split = pin!(work::compute(is_large, move || Parameters::from_json(&body)));
+        parameters = Tenant::new(user, "").scope(split).await??;
+    }
+    let [namespace, name] =
+        ["namespaceId", rpc.name_field].map(|it| parameters.get(it).cloned().unwrap_or_default());
+    let namespace = context::namespace(&namespace);
+    let (resource, connection) = (of_ai(namespace, &name), Some(connection));
+    let session = Session { backend, claims: claims.clone(), source: peer, connection };
+    if let Some(claims) = &claims {
+        denial = authenticator.decide(&claims.user, rpc.action, &resource).err();
+    }
+    if denial.is_none() {
+        denial = session.consult(rpc.action, &resource).await.err();
     }
     let audited = (audit::is_on() && rpc.action == Action::Write).then(|| {
         let (peer, what) = (peer.to_string(), rpc.request.to_owned());
         let source = Source { api: "grpc", what, from: peer.clone(), peer, client_ip };
         let audited = AuditRequest::new(source, rpc.is_durable);
         let user = match denial {
-            Some(denial) if cx.user().is_empty() => authenticator.denied_user(&credentials, denial),
-            _ => cx.user().to_owned(),
+            Some(denial) if user.is_empty() => authenticator.denied_user(&credentials, denial),
+            _ => user.to_owned(),
         };
-        audited.set_named(audit::shown([("namespaceId", cx.namespace()), (rpc.name_field, name)]));
-        audited.set_authorization(&user, &of_ai(cx.namespace(), name), denial);
+        audited.set_named(audit::shown([("namespaceId", namespace), (rpc.name_field, &*name)]));
+        audited.set_authorization(&user, &resource, denial);
         audited
     });
+    let caller = claims.as_ref().map_or(Caller::Unauthenticated, |it| Caller::User(it.user.clone()));
+    let (action, is_durable) = (rpc.action, rpc.is_durable);
     let handler = pin!(async {
         denial.map_or(Ok(()), Err)?;
-        cx.store().begin(cx.namespace(), rpc.is_durable).await?;
-        (rpc.handler)(&cx).await
+        let handler = move |cx: Context| -> LocalBoxFuture<'static, Result<Json>> {
+            Box::pin(async move { (rpc.handler)(&cx).await })
+        };
+        Admitted { session, caller, action, is_durable, parameters }.handle(handler).await
     });
     let scoped = pin!(audit::scope(audited.clone(), handler));
-    let result = Tenant::new(cx.user(), cx.namespace()).scope(scoped).await;
+    let result = Tenant::new(user, namespace).scope(scoped).await;
     if let Some(audited) = audited {
         audited.finish(result.as_ref().map_or_else(Error::status, |_| 200));
     }
     result
-}
-
-fn success(kind: &'static str, members: Value) -> Body {
-    let mut members = if let Value::Object(members) = members { members } else { Map::new() };
-    members.insert("resultCode".to_owned(), 200.into());
-    members.insert("errorCode".to_owned(), 0.into());
-    members.insert("success".to_owned(), true.into());
-    Body::new(kind, Json::Owned(Value::Object(members).to_string().into_bytes()))
 }
 
 fn failure(kind: &'static str, error: &Error) -> Body {

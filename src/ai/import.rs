@@ -39,7 +39,7 @@ impl From<FetchError> for Error {
             crate::metrics::limit_reached(limit);
         }
         match error {
-            FetchError::Busy => Self::busy(error.to_string()),
+            FetchError::Busy | FetchError::Memory => Self::busy(error.to_string()),
             FetchError::PrivateAddress => Self::invalid(error.to_string()),
             _ => Self::internal(format!("import failed: {error}")),
         }

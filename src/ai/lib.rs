@@ -6,6 +6,7 @@
 mod a2a;
 mod agentspec;
 mod bundle;
+mod cache;
 mod context;
 mod document;
 mod error;
@@ -16,6 +17,7 @@ mod lifecycle;
 mod mcp;
 pub mod metrics;
 mod naming;
+mod parameters;
 mod prompt;
 mod record;
 mod registry;
@@ -27,6 +29,8 @@ mod skill;
 mod storage;
 mod store;
 mod version;
+mod work;
+mod worker;
 
 pub use grpc::serve_grpc;
 pub use settings::Settings;
@@ -36,7 +40,7 @@ use error::{Error, Result};
 use nacre_api::http_api::extension;
 use nacre_api::http_api::route::Verb;
 use nacre_shards::auth::Action;
-use response::Response;
+use response::{Document, Response};
 use route::{Route, Rpc};
 use settings::settings;
 

@@ -14,20 +14,25 @@ mod write;
 pub use crate::record::Transition;
 pub use routes::{parse_tags, routes, summary};
 
+use crate::cache::{self, Entry};
 use crate::record::{LATEST, Record, Scope, Version};
 use crate::store::{File, FixedService, Key, Service, Store};
-use crate::{Action, Context, Error, Result, metrics};
+use crate::{Action, Context, Error, Result, metrics, work};
 use nacre_shards::config::class::{AI_CONTENT_GROUP, AI_RECORD_GROUP};
 use nacre_shards::config::layout::resource_key;
 use nacre_shards::message::answer::Reason;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
+use std::rc::Rc;
 
 /// Characters of a resource name.
 const NAME_CHARS_MAX: usize = 256;
+
+/// Memory of a parsed record and its copies, as a multiple of its JSON.
+const RECORD_EXPANSION: usize = 16;
 
 /// Records that a list parses before it lets other tasks run.
 const RECORDS_PER_STEP: usize = 32;
@@ -45,7 +50,7 @@ pub trait ResourceType: 'static {
     /// The parameter that names a resource.
     const NAME_FIELD: &'static str;
     const DEFAULT_SCOPE: Scope = Scope::Public;
-    /// Contents may have megabytes, so they are encoded in a job instead of on the core.
+    /// Contents may have megabytes, and are typed structures instead of trees.
     const IS_LARGE: bool = false;
 
     /// The configs of a published version in Nacos' layout. Their keys may depend only on the
@@ -83,8 +88,13 @@ pub trait ResourceType: 'static {
     }
 
     /// The resources that exist in Nacos' layout, with or without a record.
-    fn foreign_names(_store: &Store, _namespace: &str) -> Vec<String> {
-        Vec::new()
+    fn foreign_names(_store: &Store, _namespace: &str) -> Result<BTreeSet<String>> {
+        Ok(BTreeSet::new())
+    }
+
+    /// The configs from which [`ResourceType::foreign_content`] reads.
+    fn foreign_keys(_: &Store, _: &Record, _: &Version) -> Result<Vec<Key>> {
+        Ok(Vec::new())
     }
 
     /// A resource as Nacos' layout describes it. `known` is its record, if it has one.
@@ -158,32 +168,34 @@ impl<'a, T: ResourceType> Resources<'a, T> {
     }
 
     /// All records by name, whatever the caller may see. Unreadable ones are logged and left out.
-    async fn all(&self) -> BTreeMap<String, Record> {
+    async fn all(&self) -> Result<BTreeMap<String, Record>> {
         let (store, namespace) = (self.cx.store(), self.cx.namespace());
-        let mut records = BTreeMap::new();
+        let (mut records, foreign) = (BTreeMap::new(), T::foreign_names(store, namespace)?);
         let keys = store.list_prefix(namespace, AI_RECORD_GROUP, &format!("{}.", T::KIND));
         for (index, key) in keys.iter().enumerate() {
-            if let Ok(Some(Snapshot { record, .. })) = self.read(key)
-                && let Ok(record) = self.with_foreign(record)
+            // Tombstones are skipped: looking each up in Nacos' layout would scan all of it.
+            if let Some(Snapshot { record, .. }) = unless_damaged(self.read(key))?.flatten()
+                && !record.is_new()
+                && let Some(record) = unless_damaged(self.with_foreign(record))?
             {
                 records.insert(record.name.clone(), record);
             }
-            yield_periodically(index).await;
+            yield_periodically(index).await?;
         }
-        for (index, name) in T::foreign_names(store, namespace).into_iter().enumerate() {
+        for (index, name) in foreign.into_iter().enumerate() {
             if !records.contains_key(&name)
-                && let Ok(snapshot) = self.load(&name)
+                && let Some(snapshot) = unless_damaged(self.load(&name))?
             {
                 records.insert(name, snapshot.record);
-                yield_periodically(index).await;
             }
+            yield_periodically(index).await?;
         }
-        records
+        Ok(records)
     }
 
     /// The visible resources, sorted by name.
     pub async fn list(&self) -> Result<Vec<Record>> {
-        let records = self.all().await;
+        let records = self.all().await?;
         let is_all_allowed = self.is_allowed("").await?;
         let mut visible = Vec::new();
         for record in records.into_values().filter(|it| !it.is_new() && self.cx.is_visible(it)) {
@@ -208,6 +220,33 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         }
     }
 
+    /// What `derive` makes of a version's content, cached until that changes. `purpose` must
+    /// identify `derive` and everything else that it uses.
+    pub async fn derived(
+        &self,
+        (record, version): (&Record, &Version),
+        purpose: &str,
+        derive: impl FnOnce(T::Content) -> Result<Entry> + Send + 'static,
+    ) -> Result<Rc<Entry>> {
+        let (store, Record { namespace, name, .. }) = (self.cx.store(), record);
+        let keys = match &version.content {
+            Some(blob) => (0..blob.parts).map(|part| blob_key::<T>(name, &blob.id, part)).collect(),
+            None => T::foreign_keys(store, record, version)?,
+        };
+        let sources: Vec<_> = keys.iter().map(|key| (key, store.md5(namespace, key))).collect();
+        let key = format!("{purpose:?} {namespace} {sources:?}");
+        let make = async {
+            let content = self.content(record, version).await?;
+            let bytes = version.content.as_ref().map(|blob| blob.bytes);
+            let derive = move || {
+                let _reservation = work::reserve(2 * bytes.unwrap_or(0))?;
+                derive(content)
+            };
+            work::compute(bytes.is_none_or(|it| it > work::INLINE_BYTES_MAX), derive).await?
+        };
+        cache::get_or(key, Box::pin(make)).await
+    }
+
     /// The current state of a resource; a record without versions if it does not exist.
     fn load(&self, name: &str) -> Result<Snapshot> {
         let Snapshot { record, md5 } = self.read(&record_key::<T>(name))?.unwrap_or_else(|| {
@@ -220,6 +259,7 @@ impl<'a, T: ResourceType> Resources<'a, T> {
     fn read(&self, key: &Key) -> Result<Option<Snapshot>> {
         let namespace = self.cx.namespace();
         let Some(stored) = self.cx.store().get(namespace, key) else { return Ok(None) };
+        let _reservation = work::reserve(stored.content.len() * RECORD_EXPANSION)?;
         let mut record =
             Record::parse(&stored.content).map_err(|reason| unreadable(namespace, key, &reason))?;
         if record_key::<T>(&record.name) != *key {
@@ -257,7 +297,7 @@ impl<'a, T: ResourceType> Resources<'a, T> {
             });
         }
         // A damaged index is rewritten by the next write, so it must not block that write.
-        let Ok(Some(foreign)) = foreign else { return Ok(record) };
+        let Some(foreign) = unless_damaged(foreign)?.flatten() else { return Ok(record) };
         for version in foreign.versions {
             if record.version(&version.version).is_none() {
                 if foreign.labels.get(LATEST) == Some(&version.version) {
@@ -270,9 +310,20 @@ impl<'a, T: ResourceType> Resources<'a, T> {
     }
 }
 
-async fn yield_periodically(index: usize) {
+/// Lets other requests run, and fails if a loop has exhausted the memory.
+async fn yield_periodically(index: usize) -> Result<()> {
     if (index + 1).is_multiple_of(RECORDS_PER_STEP) {
         nacre_runtime::executor::sleep(std::time::Duration::from_micros(100)).await;
+        work::check_memory()?;
+    }
+    Ok(())
+}
+
+/// `None` for damaged data. A temporary error stays an error.
+fn unless_damaged<T>(result: Result<T>) -> Result<Option<T>> {
+    match result {
+        Err(error) if error.is_busy() => Err(error),
+        result => Ok(result.ok()),
     }
 }
 
@@ -309,12 +360,4 @@ fn unreadable(namespace: &str, key: &Key, reason: &str) -> Error {
     Error::internal(format!(
         "config {data_id} in group {group} is unreadable ({reason}); restore it from a backup"
     ))
-}
-
-/// Runs `work` in a job if it is large, and on the core otherwise.
-async fn compute<R: Send + 'static>(
-    is_large: bool,
-    work: impl FnOnce() -> R + Send + 'static,
-) -> Result<R> {
-    if is_large { Ok(nacre_node::jobs::run("ai", work).await?) } else { Ok(work()) }
 }

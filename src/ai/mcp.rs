@@ -4,17 +4,20 @@ mod admin;
 mod client;
 pub(crate) mod endpoints;
 mod layout;
+mod nulls;
 mod publisher;
 pub(crate) mod spec;
 pub(crate) mod write;
 
+use crate::cache::Entry;
 use crate::document::{self, date};
 use crate::lifecycle::{ResourceType, Resources, Transition};
 use crate::record::{Record, Version};
 use crate::store::{File, FixedService, Key, Service, Store};
-use crate::{Context, Error, Result, Route};
+use crate::{Context, Document, Error, Result, Route, work};
 use nacre_proto::code::Code;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 pub use client::rpcs;
 pub(crate) use layout::{published_namespaces, published_summary};
@@ -66,8 +69,12 @@ impl ResourceType for Mcp {
         Ok(Vec::from_iter(latest.map(|(it, content)| layout::versions_file(record, it, content))))
     }
 
-    fn foreign_names(store: &Store, namespace: &str) -> Vec<String> {
+    fn foreign_names(store: &Store, namespace: &str) -> Result<BTreeSet<String>> {
         layout::names(store, namespace)
+    }
+
+    fn foreign_keys(store: &Store, record: &Record, version: &Version) -> Result<Vec<Key>> {
+        Ok(layout::content_keys(store, record, version)?.into_iter().flatten().collect())
     }
 
     fn foreign_record(
@@ -151,20 +158,47 @@ fn basic_info(record: &Record, version: &Version, content: &Content) -> Value {
     info
 }
 
+/// The content of a version without its tools and resources.
+pub(crate) async fn outline(cx: &Context, record: &Record, version: &Version) -> Result<Content> {
+    let derive = |content: Content| Ok(Entry::from_tree(content.server));
+    let entry = Resources::<Mcp>::new(cx).derived((record, version), "server", derive).await?;
+    Ok(Content { server: entry.copy_tree()?, tools: None, resources: None, address: None })
+}
+
+/// How a response represents the members that are not set.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Unset {
+    /// As in Nacos' gRPC.
+    Omitted,
+    /// As in Nacos' HTTP API.
+    Null,
+}
+
 /// Nacos' `McpServerDetailInfo`, with the current endpoints.
-async fn detail(cx: &Context, record: &Record, version: &Version) -> Result<Value> {
-    let content = Resources::<Mcp>::new(cx).content(record, version).await?;
+async fn detail(cx: &Context, record: &Record, version: &Version, unset: Unset) -> Result<Document> {
+    let encode = move |content: Content| {
+        let mut members = json!({});
+        for (name, part) in [("toolSpec", content.tools), ("resourceSpec", content.resources)] {
+            if part.is_some() || unset == Unset::Null {
+                members[name] = part.unwrap_or_default();
+            }
+        }
+        if unset == Unset::Null {
+            nulls::add_to_tools(&mut members["toolSpec"]);
+        }
+        Ok(Entry::new(work::encode(b"", &members, b"")?, content.server))
+    };
+    let purpose = format!("detail {unset:?}");
+    let entry = Resources::<Mcp>::new(cx).derived((record, version), &purpose, encode).await?;
+    let content = Content::new(entry.copy_tree()?, None, None);
     let mut info = basic_info(record, version, &content);
     if !content.is_local() {
         let (backend, frontend) = endpoints::list(cx, record, &content).await?;
-        let members = json!({"backendEndpoints": backend, "frontendEndpoints": frontend});
-        document::merge(&mut info, members);
+        (info["backendEndpoints"], info["frontendEndpoints"]) = (backend.into(), frontend.into());
     }
-    let members = json!({
-        "allVersions": online_versions(record),
-        "toolSpec": content.tools,
-        "resourceSpec": content.resources,
-    });
-    document::merge(&mut info, members);
-    Ok(info)
+    info["allVersions"] = online_versions(record);
+    if unset == Unset::Null {
+        nulls::add_to_detail(&mut info);
+    }
+    Document::new(&entry.encoded, &info)
 }

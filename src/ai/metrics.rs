@@ -6,6 +6,11 @@ use std::sync::{Arc, LazyLock};
 /// The values of the label `limit`.
 const LIMITS: &[&str] = &[
     "grpc_requests",
+    "job_wait",
+    "members",
+    "memory",
+    "parsed_bytes",
+    "tags",
     "labels",
     "record_bytes",
     "versions",
@@ -29,21 +34,24 @@ const LIMITS: &[&str] = &[
 struct Metrics {
     limits: Vec<Tally>,
     unreadable: Tally,
+    cache_misses: Tally,
 }
 
 static METRICS: LazyLock<Arc<Metrics>> = LazyLock::new(|| {
     let help = "AI registry requests that were rejected at a limit";
     let limit = |limit: &&'static str| Tally::new("nacre_ai_limits", help, [("limit", *limit)]);
     let unreadable = "Reads of an AI registry record or content that is damaged or too new";
+    let cache_misses = "AI registry contents that were encoded because they were not cached";
     Arc::new(Metrics {
         limits: LIMITS.iter().map(limit).collect(),
         unreadable: Tally::new("nacre_ai_unreadable", unreadable, []),
+        cache_misses: Tally::new("nacre_ai_cache_misses", cache_misses, []),
     })
 });
 
 impl Tallied for Metrics {
     fn tallies(&self) -> Vec<&Tally> {
-        self.limits.iter().chain([&self.unreadable]).collect()
+        self.limits.iter().chain([&self.unreadable, &self.cache_misses]).collect()
     }
 }
 
@@ -56,6 +64,10 @@ pub(crate) fn limit_reached(limit: &'static str) {
     let index = LIMITS.iter().position(|known| *known == limit);
     debug_assert!(index.is_some(), "{limit} is missing in LIMITS");
     index.inspect(|index| METRICS.limits[*index].inc());
+}
+
+pub(crate) fn cache_missed() {
+    METRICS.cache_misses.inc();
 }
 
 pub(crate) fn unreadable() {

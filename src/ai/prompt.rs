@@ -3,7 +3,6 @@
 mod read;
 mod write;
 
-use crate::Action::Read;
 use crate::Verb::{Delete, Get, Post, Put};
 use crate::bundle::layout;
 use crate::bundle::read::md5;
@@ -48,7 +47,7 @@ impl Content {
 }
 
 pub fn rpcs() -> Vec<Rpc> {
-    vec![Rpc::new("QueryPromptRequest", "QueryPromptResponse", Read, KEY, read::query)]
+    vec![Rpc::query(["QueryPromptRequest", "QueryPromptResponse"], KEY, "promptInfo", read::query)]
 }
 
 pub fn routes() -> Vec<Route> {

@@ -1,30 +1,46 @@
 //! The read API of the community's MCP registry. It has no authentication, so it serves only the
 //! online versions of enabled `PUBLIC` servers.
 
+mod schema;
+mod secrets;
 pub(crate) mod server_json;
 
 use crate::Verb::Get;
 use crate::lifecycle::Resources;
 use crate::mcp::{self, Mcp};
 use crate::record::{Record, Scope, Version};
-use crate::{Context, Error, Response, Result, Route};
+use crate::{Context, Error, Response, Result, Route, work};
+use chrono::DateTime;
 use serde_json::{Value, json};
+use std::cmp::Reverse;
 
 const LIMIT_DEFAULT: i64 = 30;
 const LIMIT_MAX: i64 = 100;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Api {
+    /// `/v0`, as in Nacos: names and descriptions are served as they are stored.
+    Nacos,
+    /// `/v0.1`, whose clients validate them.
+    Official,
+}
 
 pub fn routes() -> Vec<Route> {
     if !crate::settings().mcp_registry {
         return Vec::new();
     }
-    vec![
-        Route::registry(Get, "/v0/servers", list),
-        Route::registry(Get, "/v0/servers/{name}/versions", versions),
-        Route::registry(Get, "/v0/servers/{name}/versions/{version}", version),
-        Route::registry(Get, "/v0.1/servers", list),
-        Route::registry(Get, "/v0.1/servers/{name}/versions", versions),
-        Route::registry(Get, "/v0.1/servers/{name}/versions/{version}", version),
-    ]
+    let routes = |(prefix, api): (&str, Api)| {
+        let path = |rest: &str| format!("{prefix}/servers{rest}");
+        let list = async move |cx: &Context| list(cx, api).await;
+        let versions = async move |cx: &Context| versions(cx, api).await;
+        let version = async move |cx: &Context| version(cx, api).await;
+        [
+            Route::registry(Get, &path(""), list),
+            Route::registry(Get, &path("/{name}/versions"), versions),
+            Route::registry(Get, &path("/{name}/versions/{version}"), version),
+        ]
+    };
+    [("/v0", Api::Nacos), ("/v0.1", Api::Official)].into_iter().flat_map(routes).collect()
 }
 
 /// The requested namespace, or all that have published servers, `public` first.
@@ -41,39 +57,90 @@ fn is_served(record: &Record) -> bool {
     record.scope == Scope::Public && record.resolve(None, None).is_some()
 }
 
-async fn entry(cx: &Context, record: &Record, version: &Version) -> Result<Value> {
+/// `None` for a version with the status `deleted`, unless the request includes those.
+async fn entry(cx: &Context, api: Api, record: &Record, version: &Version) -> Result<Option<Value>> {
     let cx = &cx.in_namespace(&record.namespace);
-    let content = Resources::<Mcp>::new(cx).content(record, version).await?;
+    work::check_memory()?;
+    let content = mcp::outline(cx, record, version).await?;
+    // A client that synchronizes must learn of deletions.
+    let has_deleted = cx.flag("include_deleted")?.unwrap_or(cx.param("updated_since").is_some());
+    if content.server["status"] == server_json::DELETED && !has_deleted {
+        return Ok(None);
+    }
     let (backend, frontend) = mcp::endpoints::list(cx, record, &content).await?;
-    Ok(server_json::entry(record, version, &content, &backend, &frontend))
+    let mut entry = server_json::entry(record, version, &content, &backend, &frontend);
+    if api == Api::Official {
+        schema::restrict(&mut entry["server"]);
+    }
+    Ok(Some(entry))
 }
 
-async fn list(cx: &Context) -> Result<Response> {
+/// The served records whose name satisfies `is_wanted`.
+async fn records(cx: &Context, is_wanted: impl Fn(&str) -> bool) -> Result<Vec<Record>> {
+    let mut records = Vec::new();
+    for namespace in namespaces(cx) {
+        let listed = Resources::<Mcp>::new(&cx.in_namespace(&namespace)).list().await?;
+        records.extend(listed.into_iter().filter(|it| is_served(it) && is_wanted(&it.name)));
+    }
+    Ok(records)
+}
+
+/// The online versions, most recently published first.
+fn newest_first(record: &Record) -> Vec<&Version> {
+    let mut versions: Vec<_> = record.online().collect();
+    versions.reverse();
+    versions.sort_by_key(|version| Reverse(version.publish_time));
+    versions
+}
+
+fn updated_since_ms(cx: &Context) -> Result<Option<i64>> {
+    // The `+` of an offset arrives as a space if the client has not encoded it.
+    let parse = |text: &str| DateTime::parse_from_rfc3339(&text.replace(' ', "+"));
+    let time = cx.param("updated_since").map(parse).transpose();
+    let time = time.map_err(|_| Error::invalid("`updated_since` must be an RFC 3339 time"))?;
+    Ok(time.map(|time| time.timestamp_millis()))
+}
+
+async fn list(cx: &Context, api: Api) -> Result<Response> {
     let limit = cx.integer("limit")?.unwrap_or(LIMIT_DEFAULT);
     if limit < 1 {
         return Err(Error::invalid("`limit` must be at least 1"));
     }
-    let offset: usize = (cx.param("cursor").unwrap_or("0").parse())
+    let mut offset: usize = (cx.param("cursor").unwrap_or("0").parse())
         .map_err(|_| Error::invalid("`cursor` must be the `nextCursor` of a response"))?;
+    let since_ms = updated_since_ms(cx)?;
+    let wanted = cx.param("version").or(since_ms.is_none().then_some("latest"));
+    let matches = |(record, version): &(&Record, &Version)| {
+        let has_version = match wanted {
+            Some("latest") => mcp::is_latest(record, version),
+            wanted => wanted.is_none_or(|wanted| wanted == version.version),
+        };
+        let updated_ms = server_json::updated_ms(record, version) as i64;
+        has_version && since_ms.is_none_or(|since_ms| updated_ms >= since_ms)
+    };
     let search = cx.param("search").unwrap_or_default().to_lowercase();
-    let matches =
-        |record: &Record| is_served(record) && record.name.to_lowercase().contains(&search);
-    let mut records = Vec::new();
-    for namespace in namespaces(cx) {
-        let listed = Resources::<Mcp>::new(&cx.in_namespace(&namespace)).list().await?;
-        records.extend(listed.into_iter().filter(matches));
-    }
+    let has_text = |name: &str| name.to_lowercase().contains(&search);
+    let is_found =
+        |name: &str| has_text(name) || api == Api::Official && has_text(&schema::qualified(name));
+    let records = records(cx, is_found).await?;
+    let versions = |record| newest_first(record).into_iter().map(move |version| (record, version));
+    let found: Vec<_> = records.iter().flat_map(versions).filter(matches).collect();
     let mut servers = Vec::new();
-    for record in records.iter().skip(offset).take(limit.min(LIMIT_MAX) as usize) {
-        if let Some(latest) = record.latest() {
-            servers.push(entry(cx, record, latest).await?);
-        }
+    while servers.len() < limit.min(LIMIT_MAX) as usize
+        && let Some((record, version)) = found.get(offset)
+    {
+        servers.extend(entry(cx, api, record, version).await?);
+        offset += 1;
     }
     let mut metadata = json!({"count": servers.len()});
-    if offset + servers.len() < records.len() {
-        metadata["nextCursor"] = (offset + servers.len()).to_string().into();
+    if offset < found.len() {
+        metadata["nextCursor"] = offset.to_string().into();
     }
-    Ok(Response::json(json!({"servers": servers, "metadata": metadata})))
+    Ok(page(servers, metadata))
+}
+
+fn page(servers: Vec<Value>, metadata: Value) -> Response {
+    Response::json(Value::from_iter([("servers", servers.into()), ("metadata", metadata)]))
 }
 
 fn not_found() -> Error {
@@ -88,20 +155,25 @@ async fn find(cx: &Context) -> Result<Record> {
             return Ok(record);
         }
     }
-    Err(not_found())
-}
-
-async fn versions(cx: &Context) -> Result<Response> {
-    let (record, mut servers) = (find(cx).await?, Vec::new());
-    for version in record.online() {
-        servers.push(entry(cx, &record, version).await?);
+    if !name.starts_with(schema::LOCAL_PREFIX) {
+        return Err(not_found());
     }
-    Ok(Response::json(json!({"metadata": {"count": servers.len()}, "servers": servers})))
+    let found = records(cx, |own| schema::qualified(own) == name).await?;
+    found.into_iter().next().ok_or_else(not_found)
 }
 
-async fn version(cx: &Context) -> Result<Response> {
+async fn versions(cx: &Context, api: Api) -> Result<Response> {
+    let (record, mut servers) = (find(cx).await?, Vec::new());
+    for version in newest_first(&record) {
+        servers.extend(entry(cx, api, &record, version).await?);
+    }
+    let metadata = json!({"count": servers.len()});
+    if servers.is_empty() { Err(not_found()) } else { Ok(page(servers, metadata)) }
+}
+
+async fn version(cx: &Context, api: Api) -> Result<Response> {
     let record = find(cx).await?;
     let wanted = cx.param("version").filter(|version| *version != "latest");
     let version = record.resolve(wanted, None).ok_or_else(not_found)?;
-    Ok(Response::json(entry(cx, &record, version).await?))
+    entry(cx, api, &record, version).await?.map(Response::json).ok_or_else(not_found)
 }

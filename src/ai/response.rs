@@ -1,22 +1,73 @@
-//! HTTP responses of the registry's handlers.
+//! Responses of the registry's handlers.
 
-use crate::Error;
+use crate::cache::{self, Entry};
 use crate::context::Page;
+use crate::{Error, Result, naming, work};
 use bytes::Bytes;
 use nacre_api::http_api::extension;
+use nacre_shards::message::body::{Json, Short};
 use nacre_transport::http1::StatusCode;
-use nacre_transport::http1::header::{HeaderName, HeaderValue};
+use nacre_transport::http1::header::{CONTENT_ENCODING, HeaderMap, HeaderName, HeaderValue};
+use nacre_transport::http1::limits::GZIP_BYTES_MIN;
 use nacre_transport::http1::reply::{self, Content, Reply};
 use serde::Serialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
+const JSON: &str = "application/json";
+
+/// The start of Nacos' `Result` envelope.
+pub const ENVELOPE: &[u8] = br#"{"code":0,"message":"success","data":"#;
+
+/// A JSON object that starts with cached members, followed by those of one request.
 #[derive(Debug)]
-pub struct Response(Reply);
+pub struct Document {
+    cached: Bytes,
+    own: Vec<u8>,
+}
+
+impl Document {
+    /// Joins two objects that have no member in common. `own` is not empty.
+    pub fn new(cached: &Bytes, own: &Value) -> Result<Self> {
+        let mut own = work::encode(b"", own, b"")?;
+        if cached.len() <= "{}".len() {
+            return Ok(Self { cached: Bytes::new(), own });
+        }
+        own[0] = b',';
+        Ok(Self { cached: cached.slice(..cached.len() - 1), own })
+    }
+
+    /// A successful gRPC response with the document as `member`.
+    pub fn into_message(mut self, member: &str) -> Json {
+        self.own.extend_from_slice(br#","resultCode":200,"errorCode":0,"success":true}"#);
+        let before = Short::of(&["{\"", member, "\":"]);
+        Json::Shared { before, shared: self.cached, after: self.own.into() }
+    }
+
+    pub fn into_response(self) -> Result<Response> {
+        let _reservation = work::reserve(self.cached.len() + self.own.len())?;
+        Ok(Response::bytes(JSON, [ENVELOPE, &self.cached[..], &self.own[..], b"}"].concat()))
+    }
+}
+
+/// An HTTP response. Unlike a [`Reply`], it can be sent to another thread.
+#[derive(Debug, Default)]
+pub struct Response {
+    status: StatusCode,
+    headers: HeaderMap,
+    body: Bytes,
+    /// It reports an error despite its status.
+    has_failed: bool,
+}
 
 impl Response {
+    fn new(reply: Reply, body: Bytes) -> Self {
+        let (head, _) = reply.into_parts();
+        Self { status: head.status, headers: head.headers, body, has_failed: false }
+    }
+
     /// `data` in Nacos' `Result` envelope.
     pub fn data(data: impl Serialize) -> Self {
-        Self::encoded(data, |json| extension::result(&json))
+        Self::encoded(work::encode(ENVELOPE, &data, b"}"))
     }
 
     pub fn ok() -> Self {
@@ -25,44 +76,65 @@ impl Response {
 
     /// JSON without an envelope.
     pub fn json(value: impl Serialize) -> Self {
-        Self::encoded(value, |json| reply::json(StatusCode::OK, json))
+        Self::encoded(work::encode(b"", &value, b""))
     }
 
-    fn encoded(value: impl Serialize, wrap: impl FnOnce(Vec<u8>) -> Reply) -> Self {
-        match serde_json::to_vec(&value) {
-            Ok(json) => Self(wrap(json)),
-            Err(error) => Self::error(&Error::internal(format!("failed to encode JSON: {error}"))),
-        }
+    fn encoded(json: Result<Vec<u8>>) -> Self {
+        json.map_or_else(|error| Self::error(&error), |json| Self::bytes(JSON, json))
     }
 
     pub fn bytes(content_type: &'static str, body: impl Into<Bytes>) -> Self {
-        Self(reply::with_type(StatusCode::OK, content_type, body))
+        let body: Bytes = body.into();
+        Self::new(reply::with_type(StatusCode::OK, content_type, body.clone()), body)
     }
 
     pub fn not_modified() -> Self {
-        let mut reply = Reply::new(Content::default());
-        *reply.status_mut() = StatusCode::NOT_MODIFIED;
-        Self(reply)
+        Self { status: StatusCode::NOT_MODIFIED, ..Self::default() }
     }
 
     /// An error with HTTP status 200, as some of Nacos' console routes send it.
     pub fn failure(error: Error) -> Self {
-        nacre_node::audit::mark_failed();
         let code = error.code.number();
-        Self::json(json!({ "code": code, "message": error.message, "data": null }))
+        let response = Self::json(json!({ "code": code, "message": error.message, "data": null }));
+        Self { has_failed: true, ..response }
     }
 
     /// An error in Nacos' envelope.
     pub fn error(error: &Error) -> Self {
-        match status(error) {
-            StatusCode::NOT_MODIFIED => Self::not_modified(),
-            status => Self(extension::failure(status, error.code, Some(&error.message))),
+        if status(error) == StatusCode::NOT_MODIFIED {
+            return Self::not_modified();
         }
+        let reply = extension::failure(status(error), error.code, Some(&error.message));
+        let body = Bytes::copy_from_slice(reply.body().bytes());
+        Self::new(reply, body)
     }
 
     /// An error in the format of the community registry API.
     pub fn registry_error(error: &Error) -> Self {
-        Self(reply::json(status(error), json!({ "error": error.message }).to_string()))
+        let body = json!({ "error": error.message }).to_string();
+        Self { status: status(error), ..Self::bytes(JSON, body) }
+    }
+
+    /// Compresses the body if `accepted` allows it, so that the core does not have to.
+    pub async fn compressed(mut self, accepted: Option<String>) -> Result<Self> {
+        let Some(accepted) = accepted.filter(|_| self.body.len() >= GZIP_BYTES_MIN) else {
+            return Ok(self);
+        };
+        let (key, body) =
+            (format!("gzip {} {accepted}", naming::sha256_hex(&self.body)), self.body.clone());
+        let compress = move || -> Result<Entry> {
+            let _reservation = work::reserve(body.len() * work::COPIES)?;
+            let reply = reply::compressed(reply::json(StatusCode::OK, body), Some(&accepted));
+            let is_compressed = reply.headers().contains_key(CONTENT_ENCODING);
+            Ok(Entry::from_bytes(if is_compressed { reply.body().bytes().into() } else { vec![] }))
+        };
+        let entry = cache::get_or(key, async { work::job(compress).await? }).await?;
+        if entry.encoded.is_empty() {
+            return Ok(self);
+        }
+        self.body = entry.encoded.clone();
+        let response = self.header("content-length", &entry.encoded.len().to_string());
+        Ok(response.header("content-encoding", "gzip").header("vary", "accept-encoding"))
     }
 
     /// One page of `total` items.
@@ -86,13 +158,19 @@ impl Response {
     /// Adds a header. `name` is in lower case. A value with control characters is omitted.
     pub fn header(mut self, name: &'static str, value: &str) -> Self {
         if let Ok(value) = HeaderValue::from_bytes(value.as_bytes()) {
-            self.0.headers_mut().insert(HeaderName::from_static(name), value);
+            self.headers.insert(HeaderName::from_static(name), value);
         }
         self
     }
 
+    /// Call on the request's core.
     pub fn into_reply(self) -> Reply {
-        self.0
+        if self.has_failed {
+            nacre_node::audit::mark_failed();
+        }
+        let mut reply = Reply::new(Content::new(self.body));
+        (*reply.status_mut(), *reply.headers_mut()) = (self.status, self.headers);
+        reply
     }
 }
 

@@ -1,14 +1,18 @@
 //! The entries of the route and gRPC tables, and their conversion to rows of the HTTP API.
 
-use crate::context::{Caller, Parameters};
-use crate::{Action, Context, Error, Response, Result, Verb, settings};
+use crate::context::{Admitted, Caller};
+use crate::parameters::Parameters;
+use crate::worker::Session;
+use crate::{Action, Context, Document, Error, Response, Result, Verb, settings, work};
 use nacre_api::http_api::extension::{self, HttpRequest};
 use nacre_api::http_api::operation::{Operation, Requirement, Target};
 use nacre_api::http_api::route::{self as http, Scope};
+use nacre_shards::message::body::Json;
 use nacre_transport::http1::form;
 use nacre_transport::http1::reply::Reply;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::pin::Pin;
+use std::sync::Arc;
 
 type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T>> + 'a>>;
 type Handler<T> = Box<dyn for<'a> Fn(&'a Context) -> Pending<'a, T> + Send + Sync>;
@@ -138,12 +142,15 @@ impl Route {
         Self { body_bytes_max, ..self }
     }
 
-    async fn serve(&self, surface: Surface, cx: Result<Context>) -> Reply {
+    async fn serve(&'static self, surface: Surface, request: Result<Admitted>) -> Reply {
         let handle = async {
-            let cx = cx?;
-            let is_durable = self.action == Action::Write && !self.is_ephemeral;
-            cx.store().begin(cx.namespace(), is_durable).await?;
-            (self.handler)(&cx).await
+            let request = request?;
+            let accepted = extension::decodable_encodings(&request.parameters.headers);
+            let accepted = accepted.map(str::to_owned);
+            let handler = move |cx: Context| -> Pending<'static, Response> {
+                Box::pin(async move { (self.handler)(&cx).await?.compressed(accepted).await })
+            };
+            request.handle(handler).await
         };
         let response = handle.await.unwrap_or_else(|error| match surface {
             Surface::Registry => Response::registry_error(&error),
@@ -152,18 +159,28 @@ impl Route {
         response.into_reply()
     }
 
-    fn context(&self, request: HttpRequest<'_>) -> Result<Context> {
+    fn admitted(&self, request: HttpRequest<'_>) -> Result<Admitted> {
         let HttpRequest { backend, input, is_anonymous } = request;
         let caller = match &input.who {
-            Some(claims) => Caller::User(claims.clone()),
+            Some(claims) => Caller::User(claims.user.clone()),
             None if is_anonymous => Caller::Anonymous,
             None => Caller::Unauthenticated,
         };
-        let mut form = wildcard_parameters(&self.path, input.path)?;
-        form.extend(input.form.iter().map(|(name, value)| (name.to_owned(), value.to_owned())));
-        let parameters =
-            Parameters::Http { form, files: input.files.clone(), headers: input.headers.clone() };
-        Ok(Context::new(backend, (caller, input.source), self.action, parameters))
+        let _reservation = work::reserve(input.form.iter().map(|(_, value)| value.len()).sum())?;
+        let mut values = wildcard_parameters(&self.path, input.path)?;
+        values.extend(input.form.iter().map(|(name, value)| (name.to_owned(), value.into())));
+        let (claims, source) = (input.who.clone(), input.source);
+        Ok(Admitted {
+            session: Session { backend, claims, source, connection: None },
+            caller,
+            action: self.action,
+            is_durable: self.action == Action::Write && !self.is_ephemeral,
+            parameters: Parameters {
+                values,
+                files: input.files.clone(),
+                headers: input.headers.clone(),
+            },
+        })
     }
 
     fn operation(&'static self, surface: Surface) -> Operation {
@@ -179,7 +196,7 @@ impl Route {
         };
         let path = format!("{prefix}{}", self.path).leak();
         let handler = extension::handler(self.requirement, scope, move |request| {
-            Box::pin(self.serve(surface, self.context(request)))
+            Box::pin(self.serve(surface, self.admitted(request)))
         });
         Operation::new(handler)
             .anonymous(self.allows_anonymous)
@@ -193,7 +210,7 @@ impl Route {
 
 /// The path parameters of a route that ends with `{*name}`. The HTTP API extracts those of all
 /// other routes.
-fn wildcard_parameters(pattern: &str, path: &str) -> Result<Vec<(String, String)>> {
+fn wildcard_parameters(pattern: &str, path: &str) -> Result<Vec<(String, Arc<str>)>> {
     if !pattern.contains(http::REST) {
         return Ok(Vec::new());
     }
@@ -203,7 +220,7 @@ fn wildcard_parameters(pattern: &str, path: &str) -> Result<Vec<(String, String)
         if let Some(name) = part.strip_prefix('{').and_then(|part| part.strip_suffix('}')) {
             let value = form::decode_path(segment.as_bytes())
                 .map_err(|fault| Error::invalid(format!("the path {fault}")))?;
-            parameters.push((name.trim_start_matches('*').to_owned(), value.into_owned()));
+            parameters.push((name.trim_start_matches('*').to_owned(), Arc::from(&*value)));
         }
     }
     Ok(parameters)
@@ -231,7 +248,7 @@ pub struct Rpc {
     pub name_field: &'static str,
     /// Whether it changes replicated state.
     pub is_durable: bool,
-    pub handler: Handler<Value>,
+    pub handler: Handler<Json>,
 }
 
 impl Rpc {
@@ -243,8 +260,23 @@ impl Rpc {
         name_field: &'static str,
         handler: impl HandlerFn<Value>,
     ) -> Self {
-        let is_durable = action == Action::Write;
-        Self { request, response, action, name_field, is_durable, handler: boxed(handler) }
+        let handler = boxed(async move |cx: &Context| {
+            let mut members = json!({"resultCode": 200, "errorCode": 0, "success": true});
+            crate::document::merge(&mut members, handler(cx).await?);
+            Ok(Json::Owned(members.to_string().into_bytes()))
+        });
+        Self { request, response, action, name_field, is_durable: action == Action::Write, handler }
+    }
+
+    /// A read whose response has one document as `member`.
+    pub fn query(
+        [request, response]: [&'static str; 2],
+        name_field: &'static str,
+        member: &'static str,
+        handler: impl HandlerFn<Document>,
+    ) -> Self {
+        let handler = boxed(async move |cx: &Context| Ok(handler(cx).await?.into_message(member)));
+        Self { request, response, action: Action::Read, name_field, is_durable: false, handler }
     }
 
     /// Its effect ends with the connection: it needs no quorum and has no audit record.

@@ -121,13 +121,13 @@ impl BundleType for Skill {
         let is_allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-');
         let is_valid = (1..=NAME_BYTES_MAX).contains(&name.len())
             && name.bytes().all(is_allowed)
-            && name.trim_matches('-') == name;
+            && !name.split('-').any(str::is_empty);
         if is_valid {
             return Ok(());
         }
         Err(Error::invalid(format!(
             "invalid skill name {name:?}: expected up to {NAME_BYTES_MAX} lowercase letters, \
-             digits and inner hyphens"
+             digits and single inner hyphens"
         )))
     }
 

@@ -1,20 +1,24 @@
 //! The registry's access to configs. Services are in `store/services.rs`.
 //!
-//! Reads use this node's tables. Writes go through the core's shard like those of the config API,
+//! Reads use this node's tables. Writes go through the request's core like those of the config API,
 //! so quotas, the memory budget, audit records and the external database apply.
 
 mod services;
 
 pub use services::{FixedService, Instance, Service};
 
-use crate::{Error, Result, metrics};
-use nacre_api::http_api::extension::Backend;
+use crate::worker::{Core, Session};
+use crate::{Error, Result, cache, document, metrics, work};
 use nacre_proto::code::Code;
 use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
 use nacre_proto::text::Pairs;
+use nacre_runtime::executor;
+use nacre_shards::auth::Identities;
 use nacre_shards::config::class::is_internal_group;
 use nacre_shards::config::entry::{Entry, Variant};
 use nacre_shards::config::names::Names;
+use nacre_shards::config::rules::Rules;
+use nacre_shards::config::table::Tables;
 use nacre_shards::durable::answer::Answer as Decision;
 use nacre_shards::durable::command::Scope;
 use nacre_shards::key::ConfigName;
@@ -22,10 +26,15 @@ use nacre_shards::message::answer::{Answer, Refused};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::{By, Call as ConfigCall};
 use nacre_shards::message::waiter::Purpose;
+use nacre_shards::time::Now;
 use nacre_shards::validate;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use std::net::IpAddr;
+use std::ops::Deref;
+use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Instant;
 
 /// A CAS succeeds if the config is absent or has the given MD5. No content has this one.
 const ABSENT_MD5: &str = "00000000000000000000000000000000";
@@ -68,8 +77,6 @@ impl File {
 pub struct Stored {
     pub content: String,
     pub md5: String,
-    pub created_ms: u64,
-    pub modified_ms: u64,
 }
 
 /// The condition of a write.
@@ -88,46 +95,68 @@ impl<'a> From<Option<&'a str>> for Expect<'a> {
 
 #[derive(Debug)]
 pub struct Store {
-    backend: Backend,
+    core: Core,
+    tables: Arc<Tables>,
+    rules: Rules,
+    has_database: bool,
+    /// The core's time when the request began.
+    began: (Now, Instant),
     user: Box<str>,
     source: IpAddr,
 }
 
+async fn catch_up(session: &Session) -> Result<()> {
+    if let Some(barrier) = &session.backend.read_barrier {
+        barrier.wait().await.map_err(Refused::from)?;
+    }
+    Ok(())
+}
+
 impl Store {
-    /// Writes are attributed to `user` at `source`.
-    pub fn new(backend: Backend, user: &str, source: IpAddr) -> Self {
-        Self { backend, user: user.into(), source }
-    }
-
-    pub fn backend(&self) -> &Backend {
-        &self.backend
-    }
-
-    /// Validates the namespace of a request. A write, or a linearizable read, then waits until
-    /// the tables are current.
-    pub async fn begin(&self, namespace: &str, is_write: bool) -> Result<()> {
-        validate::read::serving(&self.backend.tables)?;
-        validate::config::named([Some("d"), Some("g"), Some(namespace)], self.backend.rules())
+    /// Validates the namespace of a request on its core. A write, or a linearizable read, then
+    /// waits until the tables are current. Returns the constructor of the request's store.
+    pub async fn begin(
+        session: &Session,
+        namespace: &str,
+        is_write: bool,
+    ) -> Result<Box<dyn FnOnce(Core) -> Self + Send>> {
+        let backend = &session.backend;
+        validate::read::serving(&backend.tables)?;
+        validate::config::named([Some("d"), Some("g"), Some(namespace)], backend.rules())
             .map_err(Refused::from)?;
-        let barrier = self.backend.read_barrier.as_ref();
-        if is_write || barrier.is_some_and(|barrier| barrier.is_active()) {
-            self.catch_up().await?;
+        if is_write || backend.read_barrier.as_ref().is_some_and(|barrier| barrier.is_active()) {
+            catch_up(session).await?;
         }
-        Ok(())
+        let (tables, rules) = (Arc::clone(&backend.tables), backend.rules().clone());
+        let (has_database, source) = (backend.has_database(), session.source);
+        let began = (backend.authenticator.now(), executor::now());
+        let user = session.claims.as_ref().map(|it| it.user.name.clone()).unwrap_or_default();
+        Ok(Box::new(move |core| Self { core, tables, rules, has_database, began, user, source }))
+    }
+
+    pub fn core(&self) -> &Core {
+        &self.core
+    }
+
+    pub fn identities(&self) -> impl Deref<Target = Arc<Identities>> {
+        self.tables.identities().now()
+    }
+
+    pub fn now(&self) -> Now {
+        let (Now { tick_ms, unix_ms }, instant) = self.began;
+        let elapsed_ms = executor::now().saturating_duration_since(instant).as_millis() as u64;
+        Now { tick_ms: tick_ms + elapsed_ms, unix_ms: unix_ms + elapsed_ms }
     }
 
     /// Waits until this node has applied every acknowledged write.
     pub async fn catch_up(&self) -> Result<()> {
-        if let Some(barrier) = &self.backend.read_barrier {
-            barrier.wait().await.map_err(Refused::from)?;
-        }
-        Ok(())
+        self.core.call(|session| async move { catch_up(&session).await }).await?
     }
 
     /// Whether the tables may lack acknowledged writes even after [`Store::catch_up`]. Nodes poll
     /// an external database, so only a CAS proves that a config is current.
     pub fn may_lag(&self) -> bool {
-        self.backend.has_database()
+        self.has_database
     }
 
     pub fn modified_ms(&self, namespace: &str, key: &Key) -> Option<u64> {
@@ -137,7 +166,7 @@ impl Store {
     /// The entry of a config. It can be sent to another thread without copying the content.
     pub fn entry(&self, namespace: &str, key: &Key) -> Option<Arc<Entry>> {
         let name = ConfigName { data_id: &key.data_id, group: &key.group, namespace };
-        name.fits().then(|| self.backend.tables.get_any(name))?
+        name.fits().then(|| self.tables.get_any(name))?
     }
 
     fn read<T>(&self, namespace: &str, key: &Key, read: impl FnOnce(&Variant) -> T) -> Option<T> {
@@ -148,9 +177,41 @@ impl Store {
         self.read(namespace, key, |formal| Stored {
             content: formal.content().into_owned(),
             md5: md5_of(formal),
-            created_ms: formal.created_ms,
-            modified_ms: formal.modified_ms,
         })
+    }
+
+    /// A config as JSON; null if it is not valid.
+    pub fn json(&self, namespace: &str, key: &Key) -> Result<Option<Value>> {
+        self.read(namespace, key, parse).transpose()
+    }
+
+    /// The members of a JSON config that describe a resource in Nacos' layout. Every read needs
+    /// them, so they are cached.
+    pub fn outline(&self, namespace: &str, key: &Key) -> Result<Option<Value>> {
+        const MEMBERS: &[&str] = &[
+            "name",
+            "enabled",
+            "description",
+            "version",
+            "versionDetails",
+            "latestPublishedVersion",
+            "toolsDescriptionRef",
+            "resourceDescriptionRef",
+        ];
+        let outline = |formal: &Variant| {
+            let key = format!("outline {namespace} {key:?} {}", md5_of(formal));
+            if let Some(entry) = cache::get(&key) {
+                return entry.copy_tree();
+            }
+            let outline = document::pick(&parse(formal)?, MEMBERS);
+            cache::put(key, cache::Entry::from_tree(outline)).copy_tree()
+        };
+        self.read(namespace, key, outline).transpose()
+    }
+
+    /// When a config was created and last modified.
+    pub fn times_ms(&self, namespace: &str, key: &Key) -> Option<(u64, u64)> {
+        self.read(namespace, key, |formal| (formal.created_ms, formal.modified_ms))
     }
 
     pub fn md5(&self, namespace: &str, key: &Key) -> Option<String> {
@@ -162,7 +223,7 @@ impl Store {
     }
 
     fn names(&self, group: &str) -> Arc<Names> {
-        let tables = &self.backend.tables;
+        let tables = &self.tables;
         if is_internal_group(group) { tables.internal_names() } else { tables.names() }
     }
 
@@ -195,9 +256,9 @@ impl Store {
 
     /// The size up to which every config is accepted in this namespace.
     pub fn content_bytes_max(&self, namespace: &str) -> usize {
-        let rules = self.backend.rules();
+        let rules = &self.rules;
         let Some(quotas) = &rules.quotas else { return rules.content_units_max };
-        let capacities = self.backend.tables.capacities();
+        let capacities = self.tables.capacities();
         let own = capacities.get(Scope::Namespace, namespace).map(|own| own.sizes.content_bytes);
         let quota = own.filter(|bytes| *bytes > 0).unwrap_or(quotas.content_bytes);
         rules.content_units_max.min(quota as usize)
@@ -214,9 +275,9 @@ impl Store {
         // The first character that is not blank stands for the content, which is not copied.
         let sample = file.content.trim_start().chars().take(1).collect();
         let request = publish_request(namespace, file, sample);
-        let now = self.backend.authenticator.now();
+        let now = self.now();
         let caller = validate::config::Caller { client_ip: "", user: "", now };
-        let (tables, rules) = (&self.backend.tables, self.backend.rules());
+        let (tables, rules) = (&self.tables, &self.rules);
         match validate::config::registry_publish(&request, tables, rules, caller) {
             Ok(_) => Ok(()),
             Err(error) => Err(Error::invalid(format!("cannot store {name}: {}", error.text))),
@@ -257,8 +318,10 @@ impl Store {
         By { client_ip, user: self.user.clone(), purpose: Purpose::Open }
     }
 
-    async fn ask(&self, call: Call) -> Result<Answer> {
-        match self.backend.shard_client.ask(call).await {
+    /// Sends a call to the shard of the request's core.
+    pub async fn ask(&self, call: Call) -> Result<Answer> {
+        let ask = |session: Rc<Session>| async move { session.backend.shard_client.ask(call).await };
+        match self.core.call(ask).await? {
             Answer::Refused(refused) => Err(refused.into()),
             answer => Ok(answer),
         }
@@ -280,6 +343,11 @@ impl Store {
 
 fn unexpected_answer() -> Error {
     Error::internal("internal error: unexpected response type")
+}
+
+fn parse(formal: &Variant) -> Result<Value> {
+    let _reservation = work::reserve(formal.escaped.len())?;
+    Ok(work::parse(formal.content().as_bytes())?.unwrap_or_default())
 }
 
 fn md5_of(formal: &Variant) -> String {

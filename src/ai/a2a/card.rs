@@ -1,11 +1,18 @@
 //! Agent cards of A2A 0.x and 1.0. A card is completed so that clients of either form can read it;
 //! no member that its publisher gave is changed.
 
+use super::security;
 use crate::document::Shape::{self, Flag, List, Object, Text};
-use crate::document::{self, items, text};
-use crate::{Context, Error, Result};
+use crate::document::{self, fill, items, items_mut, text};
+use crate::{Context, Error, Result, work};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+
+/// The defaults of A2A 0.3.
+const DEFAULT_TRANSPORT: &str = "JSONRPC";
+const DEFAULT_VERSION: &str = "0.3.0";
+
+const DEFAULT_BYTES_MAX: usize = 255;
 
 const INTERFACES: Shape = List(&Object(&[
     ("url", Text),
@@ -80,8 +87,8 @@ pub struct Content {
 }
 
 impl Content {
-    pub fn from_request(cx: &Context, registration: Registration) -> Result<Self> {
-        let card = CARD.read(cx, "agentCard")?.ok_or_else(|| Error::missing("agentCard"))?;
+    pub async fn from_request(cx: &Context, registration: Registration) -> Result<Self> {
+        let card = CARD.read(cx, "agentCard").await?.ok_or_else(|| Error::missing("agentCard"))?;
         let name = text(&card["name"]).ok_or_else(|| Error::missing("agentCard.name"))?;
         let version = text(&card["version"]).ok_or_else(|| Error::missing("agentCard.version"))?;
         check_name(name)?;
@@ -89,7 +96,13 @@ impl Content {
         if cx.param("agentName").is_some_and(|given| given != name) {
             return Err(Error::invalid("`agentName` differs from `agentCard.name`"));
         }
-        Self::new(card, registration)
+        // Completing a card multiplies its interfaces and security schemes.
+        let complete = move || {
+            let bytes = work::tree_bytes(card.to_string().as_bytes());
+            let _reservation = work::reserve(bytes.saturating_mul(2 * work::COPIES))?;
+            Self::new(card, registration)
+        };
+        work::compute(cx.is_large(), complete).await?
     }
 
     pub fn new(mut card: Value, registration: Registration) -> Result<Self> {
@@ -102,6 +115,19 @@ impl Content {
         for name in ["skills", "defaultInputModes", "defaultOutputModes"] {
             fill(&mut card, name, json!([]));
         }
+        // The JSON of 1.0 omits empty members that 0.3 requires.
+        if let Some(provider) = card.get_mut("provider") {
+            fill(provider, "organization", json!(""));
+            fill(provider, "url", json!(""));
+        }
+        for skill in items_mut(&mut card, "skills") {
+            let name = json!(text(&skill["name"]).or(text(&skill["id"])).unwrap_or_default());
+            fill(skill, "id", name.clone());
+            fill(skill, "name", name);
+            fill(skill, "description", json!(""));
+            fill(skill, "tags", json!([]));
+        }
+        security::complete(&mut card);
         let old = card["supportsAuthenticatedExtendedCard"].clone();
         fill(&mut card["capabilities"], "extendedAgentCard", old);
         let new = card["capabilities"]["extendedAgentCard"].clone();
@@ -118,10 +144,9 @@ impl Content {
     }
 
     /// The card with its `registrationType`.
-    pub fn to_json(&self) -> Value {
-        let mut card = self.card.clone();
-        card["registrationType"] = json!(self.registration);
-        card
+    pub fn into_json(mut self) -> Value {
+        self.card["registrationType"] = json!(self.registration);
+        self.card
     }
 }
 
@@ -135,13 +160,6 @@ pub fn check_name(name: &str) -> Result<()> {
     }
 }
 
-/// Sets a member of an object if it is absent or empty.
-fn fill(object: &mut Value, name: &str, value: Value) {
-    if !value.is_null() && (object[name].is_null() || object[name] == "") {
-        object[name] = value;
-    }
-}
-
 /// Gives an interface both names of its transport, and the card's defaults.
 fn complete_interface(interface: &Value, card: &Value) -> Value {
     let mut interface = interface.clone();
@@ -149,14 +167,22 @@ fn complete_interface(interface: &Value, card: &Value) -> Value {
         .into_iter()
         .chain([&card["preferredTransport"]])
         .find_map(text);
-    let transport = json!(transport);
+    let transport = json!(transport.unwrap_or(DEFAULT_TRANSPORT));
     fill(&mut interface, "protocolBinding", transport.clone());
     fill(&mut interface, "transport", transport);
-    fill(&mut interface, "protocolVersion", card["protocolVersion"].clone());
+    let version = text(&card["protocolVersion"]).unwrap_or(DEFAULT_VERSION);
+    fill(&mut interface, "protocolVersion", version.into());
     interface
 }
 
 fn complete_interfaces(card: &mut Value) -> Result<()> {
+    // Each interface gets a copy of these members.
+    let bytes = |name| text(&card[name]).map_or(0, str::len);
+    if bytes("protocolVersion").max(bytes("preferredTransport")) > DEFAULT_BYTES_MAX {
+        return Err(Error::invalid(format!(
+            "`protocolVersion` and `preferredTransport` have at most {DEFAULT_BYTES_MAX} bytes"
+        )));
+    }
     let complete = |list: &[Value]| -> Vec<Value> {
         list.iter().map(|interface| complete_interface(interface, card)).collect()
     };
@@ -169,21 +195,19 @@ fn complete_interfaces(card: &mut Value) -> Result<()> {
     } else if additional.is_empty() {
         additional = supported[1..].to_vec();
     }
-    let is_complete = |interface: &Value| {
-        ["url", "protocolBinding", "protocolVersion"]
-            .iter()
-            .all(|it| text(&interface[it]).is_some())
-    };
-    if !supported.iter().all(is_complete) {
+    additional.retain(|interface| text(&interface["url"]).is_some());
+    if supported.iter().any(|interface| text(&interface["url"]).is_none()) {
         return Err(Error::invalid(
-            "a card needs `agentCard.supportedInterfaces`, each with url, protocolBinding and \
-             protocolVersion, or `agentCard.url`, `agentCard.preferredTransport` and \
-             `agentCard.protocolVersion`",
+            "a card needs `agentCard.url`, or `agentCard.supportedInterfaces` with a url in each",
         ));
     }
-    fill(card, "url", supported[0]["url"].clone());
-    fill(card, "preferredTransport", supported[0]["protocolBinding"].clone());
-    fill(card, "protocolVersion", supported[0]["protocolVersion"].clone());
+    // Only clients of 0.x read these members, so they describe an interface of 0.x if there is one.
+    let is_old = |it: &&Value| text(&it["protocolVersion"]).is_some_and(|it| it.starts_with("0."));
+    let named = supported.iter().find(|interface| interface["url"] == card["url"]);
+    let main = named.or(supported.iter().find(is_old)).unwrap_or(&supported[0]);
+    fill(card, "url", main["url"].clone());
+    fill(card, "preferredTransport", main["protocolBinding"].clone());
+    fill(card, "protocolVersion", main["protocolVersion"].clone());
     // A second pass must change nothing, so the defaults that were just set are applied too.
     card["additionalInterfaces"] =
         additional.iter().map(|interface| complete_interface(interface, card)).collect();

@@ -4,11 +4,18 @@ use super::{card, layout};
 use crate::document::Shape::{self, Flag, List, Object, Text};
 use crate::document::{self, compact, items, text};
 use crate::store::{Instance, Service};
-use crate::{Context, Error, Result};
+use crate::{Context, Error, Result, work};
 use nacre_transport::outbound::authority;
 use serde_json::{Value, json};
 
 const BATCH_MAX: usize = 1000;
+
+/// Memory of the interfaces that describe one instance.
+const INSTANCE_BYTES: usize = 4_096;
+
+/// The members of a card that [`inject`] reads and replaces.
+pub const ADDRESS_MEMBERS: [&str; 5] =
+    ["url", "preferredTransport", "protocolVersion", "supportedInterfaces", "additionalInterfaces"];
 
 const ENDPOINT: Shape = Object(&[
     ("version", Text),
@@ -53,7 +60,7 @@ fn instance(endpoint: &Value) -> Result<Instance> {
 
 /// Replaces or removes this connection's endpoints of one version.
 pub async fn single(cx: &Context) -> Result<Value> {
-    let endpoint = ENDPOINT.read(cx, "endpoint")?.ok_or_else(|| Error::missing("endpoint"))?;
+    let endpoint = ENDPOINT.read(cx, "endpoint").await?.ok_or_else(|| Error::missing("endpoint"))?;
     let (service, kind) = (service_of(cx, &endpoint)?, cx.required("type")?);
     match kind {
         "registerEndpoint" => cx.register_endpoints(&service, vec![instance(&endpoint)?]).await?,
@@ -69,7 +76,7 @@ pub async fn single(cx: &Context) -> Result<Value> {
 
 /// Replaces this connection's endpoints of one version.
 pub async fn batch(cx: &Context) -> Result<Value> {
-    let endpoints = List(&ENDPOINT).read(cx, "endpoints")?.unwrap_or_default();
+    let endpoints = List(&ENDPOINT).read(cx, "endpoints").await?.unwrap_or_default();
     let endpoints = items(&endpoints);
     let first = endpoints.first().ok_or_else(|| Error::missing("endpoints"))?;
     if endpoints.len() > BATCH_MAX {
@@ -113,6 +120,7 @@ fn interface(instance: &Instance, card: &Value) -> Value {
 pub async fn inject(cx: &Context, name: &str, version: &str, card: &mut Value) -> Result<()> {
     let instances = cx.store().instances(&service(cx, name, version)).await?;
     let healthy = instances.iter().filter(|instance| instance.healthy);
+    let _reservation = work::reserve(instances.len() * INSTANCE_BYTES)?;
     let mut interfaces: Vec<_> = healthy.map(|instance| interface(instance, card)).collect();
     if interfaces.is_empty() {
         return Ok(());

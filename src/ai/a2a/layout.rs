@@ -6,6 +6,7 @@ use crate::record::{Record, Version};
 use crate::store::{File, Key, Store};
 use crate::{Error, Result};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 const INDEX_GROUP: &str = "agent";
 const CARD_GROUP: &str = "agent-version";
@@ -30,7 +31,7 @@ pub fn index_key(name: &str) -> Key {
     Key::new(INDEX_GROUP, encode(name))
 }
 
-fn card_key(name: &str, version: &str) -> Key {
+pub fn card_key(name: &str, version: &str) -> Key {
     Key::new(CARD_GROUP, format!("{}-{version}", encode(name)))
 }
 
@@ -40,7 +41,7 @@ fn file(record: &Record, key: Key, content: &Value) -> File {
 }
 
 pub fn card_file(record: &Record, version: &Version, content: &Content) -> File {
-    file(record, card_key(&record.name, &version.version), &content.to_json())
+    file(record, card_key(&record.name, &version.version), &content.clone().into_json())
 }
 
 pub fn index_file(record: &Record, latest: &Content) -> File {
@@ -73,10 +74,6 @@ pub fn version_details(record: &Record) -> Value {
     record.online().map(detail).collect()
 }
 
-fn read(store: &Store, namespace: &str, key: &Key) -> Option<Value> {
-    Some(serde_json::from_str(&store.get(namespace, key)?.content).unwrap_or_default())
-}
-
 /// Checks that a version's configs would replace nothing else. Applications may use these group
 /// names too, and version `c` of `a-b` has the data ID of version `b-c` of `a`.
 pub fn check_keys(store: &Store, namespace: &str, name: &str, version: &str) -> Result<()> {
@@ -89,7 +86,7 @@ pub fn check_keys(store: &Store, namespace: &str, name: &str, version: &str) -> 
             )));
         }
         let is_other = |config: Value| config["name"] != name || config[member].is_null();
-        if read(store, namespace, &key).is_some_and(is_other) {
+        if store.outline(namespace, &key)?.is_some_and(is_other) {
             return Err(Error::conflict(format!(
                 "config {data_id} in group {group} exists and does not belong to agent `{name}`"
             )));
@@ -98,16 +95,18 @@ pub fn check_keys(store: &Store, namespace: &str, name: &str, version: &str) -> 
     Ok(())
 }
 
-pub fn names(store: &Store, namespace: &str) -> Vec<String> {
-    let name = |key: &Key| {
-        let index = read(store, namespace, key)?;
-        text(&index["name"]).filter(|name| encode(name) == key.data_id).map(str::to_owned)
-    };
-    store.list(namespace, INDEX_GROUP).iter().filter_map(name).collect()
+pub fn names(store: &Store, namespace: &str) -> Result<BTreeSet<String>> {
+    let mut names = BTreeSet::new();
+    for key in store.list(namespace, INDEX_GROUP) {
+        let index = store.outline(namespace, &key)?.unwrap_or_default();
+        let name = text(&index["name"]).filter(|name| encode(name) == key.data_id);
+        names.extend(name.map(str::to_owned));
+    }
+    Ok(names)
 }
 
 pub fn read_record(store: &Store, namespace: &str, name: &str) -> Result<Option<Record>> {
-    let index = read(store, namespace, &index_key(name)).filter(|index| index["name"] == name);
+    let index = store.outline(namespace, &index_key(name))?.filter(|index| index["name"] == name);
     let Some(index) = index else { return Ok(None) };
     let mut record = Record::new(name);
     namespace.clone_into(&mut record.namespace);
@@ -124,7 +123,7 @@ pub fn read_record(store: &Store, namespace: &str, name: &str) -> Result<Option<
 
 pub fn read_content(store: &Store, record: &Record, version: &Version) -> Result<Content> {
     let key = card_key(&record.name, &version.version);
-    let card = read(store, &record.namespace, &key).unwrap_or_default();
+    let card = store.json(&record.namespace, &key)?.unwrap_or_default();
     let registration = text(&card["registrationType"]).and_then(|it| Registration::parse(it).ok());
     Content::new(card, registration.unwrap_or(Registration::Url)).map_err(|error| {
         let (id, reason) = (&key.data_id, error.message);

@@ -4,7 +4,7 @@ use super::archive::{self, File, Files, entry_error};
 use super::{BundleType, Manifest, layout};
 use crate::metrics::limit_reached;
 use crate::naming::{md5_hex, sha256_hex};
-use crate::record::{Record, Version};
+use crate::record::Version;
 use crate::{Error, Result};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -109,15 +109,15 @@ impl Bundle {
         resources
     }
 
-    pub fn card<T: BundleType>(&self, record: &Record) -> Result<Value> {
+    pub fn card<T: BundleType>(&self, namespace: &str, tags: &str) -> Result<Value> {
         let resources = self.resources(T::MAIN_FILE).into_iter();
         let resources: Map<_, _> =
             resources.map(|(id, (path, file))| (id, file.resource(path))).collect();
         let mut card = json!({
-            "namespaceId": record.namespace,
+            "namespaceId": namespace,
             "name": self.name,
             "description": self.description,
-            "bizTags": json!(record.biz_tags).to_string(),
+            "bizTags": tags,
         });
         card[T::MAIN_MEMBER] = self.main_text(T::MAIN_FILE)?.into();
         card["resource"] = resources.into();

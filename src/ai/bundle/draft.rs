@@ -5,8 +5,8 @@ use super::content::{self, EncodedFile, Package, Summary};
 use super::{BundleType, read};
 use crate::lifecycle::{Resources, parse_tags};
 use crate::record::Record;
-use crate::{Context, Error, Response, Result};
-use nacre_node::jobs;
+use crate::{Context, Error, Response, Result, work};
+use nacre_shards::auth::Action;
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -55,7 +55,7 @@ impl Resource {
 
 /// Parses and validates a card. `name` is the name parameter of the request.
 fn parse_card<T: BundleType>(json: &str, name: Option<String>, limit: usize) -> Result<Package> {
-    let card: Card = serde_json::from_str(json)
+    let card: Card = work::parse(json.as_bytes())?
         .map_err(|error| Error::invalid(format!("{} is invalid: {error}", T::CARD_FIELD)))?;
     let present = |text: Option<String>| text.filter(|text| !text.trim().is_empty());
     let (card_name, description) = (present(card.name), present(card.description));
@@ -90,9 +90,13 @@ fn parse_card<T: BundleType>(json: &str, name: Option<String>, limit: usize) -> 
 }
 
 async fn from_card<T: BundleType>(cx: &Context, json: &str) -> Result<Package> {
+    match cx.param(T::NAME_FIELD) {
+        Some(name) => cx.authorize(Action::Write, name).await?,
+        None => cx.authorize_any_write()?,
+    }
     let (json, name) = (json.to_owned(), cx.param(T::NAME_FIELD).map(str::to_owned));
     let limit = cx.store().content_bytes_max(cx.namespace());
-    jobs::run("import", move || parse_card::<T>(&json, name, limit)).await?
+    work::job(move || parse_card::<T>(&json, name, limit)).await?
 }
 
 /// Copies `basedOnVersion` or the latest version. A new resource starts with an empty card.

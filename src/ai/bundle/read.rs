@@ -2,11 +2,12 @@
 
 use super::content::{self, Summary};
 use super::{Bundle, BundleType};
+use crate::cache::Entry;
 use crate::lifecycle::{self, Resources};
 use crate::naming::md5_hex;
 use crate::record::{Record, Version};
-use crate::{Context, Error, Response, Result, search};
-use nacre_node::jobs;
+use crate::response::ENVELOPE;
+use crate::{Context, Error, Response, Result, search, work};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 use zip::CompressionMethod;
@@ -73,34 +74,36 @@ pub async fn zip<T: BundleType>(
     record: &Record,
     version: &Version,
 ) -> Result<Response> {
-    let bundle = Resources::<T>::new(cx).content(record, version).await?;
     let prefix = format!("{}/", record.name);
-    let pack = move || content::pack(&prefix, &bundle.decode()?, CompressionMethod::Deflated);
-    let response = Response::bytes("application/zip", jobs::run("export", pack).await??);
+    let pack = move |bundle: Bundle| {
+        content::pack(&prefix, &bundle.decode()?, CompressionMethod::Deflated).map(Entry::from_bytes)
+    };
+    let archive = Resources::<T>::new(cx).derived((record, version), "zip", pack).await?;
+    let response = Response::bytes("application/zip", archive.encoded.clone());
     Ok(response.header("content-disposition", &attachment(&format!("{}.zip", record.name))))
 }
 
-/// A version as a card, after `edit` has changed its content.
+/// A version as a card, with or without the contents of its resources.
 pub async fn card<T: BundleType>(
     cx: &Context,
     record: &Record,
     version: &Version,
-    edit: fn(&mut Bundle),
+    has_contents: bool,
 ) -> Result<Response> {
-    let mut bundle = Resources::<T>::new(cx).content(record, version).await?;
-    let record = record.clone();
-    let encode = move || -> Result<String> {
-        edit(&mut bundle);
-        let mut envelope = json!({"code": 0, "message": "success"});
-        envelope["data"] = bundle.card::<T>(&record)?;
-        Ok(envelope.to_string())
+    let (namespace, tags) = (record.namespace.clone(), json!(record.biz_tags).to_string());
+    let purpose = format!("card {has_contents} {tags}");
+    let encode = move |mut bundle: Bundle| {
+        let resources = bundle.files.iter_mut().filter(|(path, _)| *path != T::MAIN_FILE);
+        resources.filter(|_| !has_contents).for_each(|(_, file)| file.content.clear());
+        work::encode(ENVELOPE, &bundle.card::<T>(&namespace, &tags)?, b"}").map(Entry::from_bytes)
     };
-    Ok(Response::bytes("application/json", jobs::run("export", encode).await??))
+    let card = Resources::<T>::new(cx).derived((record, version), &purpose, encode).await?;
+    Ok(Response::bytes("application/json", card.encoded.clone()))
 }
 
 pub async fn version<T: BundleType>(cx: &Context) -> Result<Response> {
     let record = Resources::<T>::new(cx).get(cx.required(T::NAME_FIELD)?).await?;
-    card::<T>(cx, &record, select(&record, cx.param("version"))?, |_| {}).await
+    card::<T>(cx, &record, select(&record, cx.param("version"))?, true).await
 }
 
 pub async fn download<T: BundleType>(cx: &Context) -> Result<Response> {

@@ -7,15 +7,16 @@ use super::{BundleType, archive};
 use crate::lifecycle::Resources;
 use crate::metrics::limit_reached;
 use crate::record::Record;
-use crate::{Context, Error, Response, Result, version};
+use crate::{Context, Error, Response, Result, version, work};
 use bytes::Bytes;
-use nacre_node::jobs;
 use nacre_shards::message::answer::Reason;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 /// Bundles in a batch, which are saved one after the other within one request.
 const BATCH_MAX: usize = 100;
+
+const NO_PERMISSION: &str = "NO_PERMISSION";
 
 fn archive_bytes<T: BundleType>(cx: &Context) -> Result<Bytes> {
     let bytes = cx.file("file").ok_or_else(|| Error::missing("file"))?.content.clone();
@@ -101,6 +102,7 @@ async fn save<T: BundleType>(cx: &Context, package: Package, overwrite: Overwrit
 }
 
 pub async fn single<T: BundleType>(cx: &Context) -> Result<Response> {
+    cx.authorize_any_write()?;
     let (bytes, overwrite) = (archive_bytes::<T>(cx)?, Overwrite::from_request(cx)?);
     let target = cx.param("targetVersion");
     if let Some(target) = target.filter(|target| normalize_version(target).is_none()) {
@@ -112,7 +114,7 @@ pub async fn single<T: BundleType>(cx: &Context) -> Result<Response> {
         let files = Split::new(archive::unpack(&bytes)?, T::MAIN_FILE).into_single(T::MAIN_FILE)?;
         Package::new::<T>(content::manifest::<T>(&files)?, files, config_bytes_max)
     };
-    let mut package = jobs::run("import", unpack).await??;
+    let mut package = work::job(unpack).await??;
     package.versions.extend(target.map(str::to_owned));
     let name = package.bundle.name.clone();
     save::<T>(cx, package, overwrite).await?;
@@ -129,7 +131,7 @@ struct Failure {
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let code =
-            if error.reason == Reason::Forbidden { "NO_PERMISSION" } else { "UPLOAD_FAILED" };
+            if error.reason == Reason::Forbidden { NO_PERMISSION } else { "UPLOAD_FAILED" };
         Self { code, message: error.message }
     }
 }
@@ -168,11 +170,12 @@ async fn unpack_batch<T: BundleType>(cx: &Context) -> Result<Entries> {
         }
         Ok(entries)
     };
-    jobs::run("import", unpack).await?
+    work::job(unpack).await?
 }
 
 /// Saves each valid bundle of the archive, and reports the others.
 pub async fn batch<T: BundleType>(cx: &Context) -> Result<Response> {
+    cx.authorize_any_write()?;
     let overwrite = Overwrite::from_request(cx)?;
     let (mut succeeded, mut failed, mut results) = (Vec::new(), Vec::new(), Vec::new());
     for (directory, package) in unpack_batch::<T>(cx).await? {
@@ -189,6 +192,9 @@ pub async fn batch<T: BundleType>(cx: &Context) -> Result<Response> {
                 succeeded.push(name);
             }
             Err(Failure { code, message }) => {
+                if code == NO_PERMISSION {
+                    cx.audit_denial(&name).await?;
+                }
                 failed.push(json!({"name": name, "reason": message}));
                 results.push(json!({
                     "name": name, "success": false, "errorCode": code, "errorMessage": message,
@@ -220,7 +226,7 @@ async fn precheck_package<T: BundleType>(cx: &Context, package: &Package) -> Res
         Err(error) if error.reason == Reason::Forbidden => {
             let reason = error.message;
             return Ok(
-                json!({"skillName": name, "precheckCode": "NO_PERMISSION", "reason": reason}),
+                json!({"skillName": name, "precheckCode": NO_PERMISSION, "reason": reason}),
             );
         }
         record => record?,

@@ -1,6 +1,7 @@
 //! Outbound HTTP for imports: a thread per import, with one deadline and one size limit.
 
 use super::address;
+use crate::work;
 use nacre_runtime::executor::now;
 use nacre_runtime::panic::{Panicked, isolate};
 use nacre_shards::health::policy::Network;
@@ -41,6 +42,8 @@ pub enum FetchError {
     Timeout,
     #[error("the responses exceed {BYTES_MAX} bytes")]
     TooLarge,
+    #[error("not enough memory to parse the response")]
+    Memory,
     #[error("the server has more than {0} tools")]
     TooManyTools(usize),
     #[error("the server responded with a redirect (HTTP {0}), and redirects are not followed")]
@@ -175,9 +178,14 @@ impl Client {
     pub fn json(&self, response: Response<Body>) -> Result<Value, FetchError> {
         let mut bytes = Vec::new();
         self.body(response)?.read_to_end(&mut bytes)?;
-        serde_json::from_slice(&bytes)
-            .map_err(|_| FetchError::Protocol("the body is not JSON".to_owned()))
+        parse(&bytes, "the body")
     }
+}
+
+/// Parses the JSON of a response, if there is memory for its tree.
+pub fn parse(json: &[u8], what: &str) -> Result<Value, FetchError> {
+    let parsed = work::parse(json).map_err(|_| FetchError::Memory)?;
+    parsed.map_err(|_| FetchError::Protocol(format!("{what} is not JSON")))
 }
 
 /// A response body that draws on the size limit of its import.

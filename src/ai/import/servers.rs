@@ -6,8 +6,8 @@ use crate::lifecycle::Resources;
 use crate::mcp::Mcp;
 use crate::mcp::spec::Specification;
 use crate::mcp::write::{self, Mode};
-use crate::registry::server_json;
-use crate::{Context, Error, Response, Result};
+use crate::registry::server_json::{self, DELETED};
+use crate::{Context, Error, Response, Result, work};
 use serde_json::{Value, json};
 
 const ITEMS_MAX: usize = 500;
@@ -44,9 +44,11 @@ pub async fn search(cx: &Context) -> Result<Response> {
         item["metadata"] = compact(json!({"repository": server["repository"]["url"].as_str()}));
         Some(item)
     };
-    let found: Vec<_> = items(&page["servers"]).iter().filter_map(describe).collect();
+    let entries = items(&page["servers"]);
+    let available = entries.iter().filter(|entry| source::status(entry) != DELETED);
+    let found: Vec<_> = available.filter_map(describe).collect();
     // Nacos' registry also sends a cursor with its last page.
-    let cursor = text(&page["metadata"]["nextCursor"]).filter(|_| !found.is_empty());
+    let cursor = text(&page["metadata"]["nextCursor"]).filter(|_| !entries.is_empty());
     let data = json!({"items": found, "nextCursor": cursor, "hasMore": cursor.is_some()});
     Ok(Response::data(compact(data)))
 }
@@ -66,8 +68,8 @@ struct Plan {
     token: String,
 }
 
-fn selected(cx: &Context) -> Result<Vec<(String, String)>> {
-    let selected: Vec<Value> = cx.required_json("selectedItems")?;
+async fn selected(cx: &Context) -> Result<Vec<(String, String)>> {
+    let selected: Vec<Value> = cx.required_json("selectedItems").await?;
     if selected.len() > ITEMS_MAX {
         crate::metrics::limit_reached("import_items");
         return Err(Error::invalid(format!("an import can have {ITEMS_MAX} items")));
@@ -86,10 +88,10 @@ fn selected(cx: &Context) -> Result<Vec<(String, String)>> {
 }
 
 async fn plan(cx: &Context) -> Result<Plan> {
-    let (source, wanted) = (Source::from_request(cx)?, selected(cx)?);
+    let (source, wanted) = (Source::from_request(cx)?, selected(cx).await?);
     let overwrite = cx.flag("overwriteExisting")?.unwrap_or(false);
     let servers = source.read(wanted.clone()).await?;
-    let token = crate::naming::sha256_hex(json!(servers).to_string().as_bytes());
+    let token = crate::naming::sha256_hex(&work::encode(b"", &servers, b"")?);
     let mut items = Vec::new();
     for ((name, version), server) in wanted.into_iter().zip(servers) {
         let mut item = json!({"externalId": name, "name": name, "version": version});
@@ -101,6 +103,9 @@ async fn plan(cx: &Context) -> Result<Plan> {
                 item["version"] = spec.version.as_str().into();
                 let record = Resources::<Mcp>::new(cx).find(&spec.name).await?;
                 match record.is_some_and(|record| record.version(&spec.version).is_some()) {
+                    false if spec.content.server["status"] == DELETED => {
+                        Verdict::Invalid(Error::invalid("the source has deleted this version"))
+                    }
                     false => Verdict::Add(spec),
                     true if overwrite => Verdict::Replace(spec),
                     true => Verdict::Conflict,

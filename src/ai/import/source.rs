@@ -1,7 +1,8 @@
 //! A registry from which MCP servers are imported. Only the operator can configure one.
 
 use super::fetch::{self, Client, FetchError};
-use crate::{Context, Error, Result};
+use crate::registry::server_json::OFFICIAL;
+use crate::{Context, Error, Result, document};
 use nacre_transport::outbound::Endpoint;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
@@ -50,7 +51,7 @@ impl Source {
                 &[name, "versions", version],
                 &[],
             ) {
-                Ok(entry) => Ok(Some(server(&entry).clone())),
+                Ok(entry) => Ok(Some(into_server(entry))),
                 Err(FetchError::Status(404)) => Ok(None),
                 Err(error) => Err(error),
             };
@@ -63,6 +64,19 @@ impl Source {
 /// The `server.json` of an entry. Early registries do not wrap it.
 pub fn server(entry: &Value) -> &Value {
     entry.get("server").unwrap_or(entry)
+}
+
+/// The status of an entry. Early registries have it in the `server.json`.
+pub fn status(entry: &Value) -> &Value {
+    entry["_meta"][OFFICIAL].get("status").unwrap_or(&server(entry)["status"])
+}
+
+/// The `server.json` of an entry, with its status.
+fn into_server(mut entry: Value) -> Value {
+    let status = status(&entry).clone();
+    let mut server = entry.get_mut("server").map(Value::take).unwrap_or(entry);
+    document::merge(&mut server, serde_json::json!({"status": status}));
+    server
 }
 
 /// Requests a path below the list of servers. The configured URL is that list or the registry's

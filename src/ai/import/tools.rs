@@ -1,6 +1,6 @@
 //! An MCP client that lists the tools of a running server, over streamable HTTP or HTTP with SSE.
 
-use super::fetch::{Client, FetchError};
+use super::fetch::{self, Client, FetchError};
 use nacre_transport::outbound::http::{Body, Response};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Read};
@@ -184,8 +184,7 @@ impl Events {
     /// The response to request `id`. The server's own requests and notifications are skipped.
     fn response(&mut self, id: u64) -> Result<Value, FetchError> {
         loop {
-            let message: Value = serde_json::from_str(&self.next("message")?)
-                .map_err(|_| unexpected("an event is not JSON"))?;
+            let message = fetch::parse(self.next("message")?.as_bytes(), "an event")?;
             if message["id"] == id && message.get("method").is_none() {
                 return Ok(message);
             }

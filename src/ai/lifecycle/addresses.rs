@@ -69,7 +69,7 @@ impl<T: ResourceType> Resources<'_, T> {
 
     /// The services that any version in the namespace refers to, drafts included.
     async fn references(&self, own: &Record) -> Result<Vec<Service>> {
-        let mut records = self.all().await;
+        let mut records = self.all().await?;
         records.insert(own.name.clone(), own.clone());
         let versions: Vec<_> = records
             .values()
@@ -83,7 +83,7 @@ impl<T: ResourceType> Resources<'_, T> {
                 // A damaged version is not served.
                 Err(_) => {}
             }
-            yield_periodically(index).await;
+            yield_periodically(index).await?;
         }
         Ok(services)
     }

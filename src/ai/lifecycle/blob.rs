@@ -1,10 +1,10 @@
 //! Stores the content of a version as immutable configs.
 
-use super::{ResourceType, Resources, blob_key, compute, key_prefix, unreadable};
+use super::{ResourceType, Resources, blob_key, key_prefix, unreadable};
 use crate::record::{Blob, Record, Retired};
 use crate::store::{Expect, File, Key};
-use crate::{Error, Result, naming};
-use nacre_runtime::{executor, heap};
+use crate::{Error, Result, naming, work};
+use nacre_runtime::executor;
 use nacre_shards::config::class::AI_CONTENT_GROUP;
 use nacre_shards::config::entry::Entry;
 use std::sync::Arc;
@@ -12,9 +12,6 @@ use std::time::Duration;
 
 /// Bytes of one part, unless the config size limit is lower.
 const PART_BYTES_MAX: usize = 1 << 20;
-
-/// Larger blobs are decoded in a job.
-pub const INLINE_BYTES_MAX: usize = 128 << 10;
 
 /// Starts every part after the first, because a config cannot be blank.
 const CONTINUATION: &str = "+";
@@ -106,22 +103,27 @@ impl<T: ResourceType> Resources<'_, T> {
             }
             return Err(unreadable(&record.namespace, &key, "a part is missing"));
         };
-        // The JSON, and the content that is parsed from it.
-        let _reservation = heap::reserve(blob.bytes.saturating_mul(2))
-            .ok_or_else(|| Error::busy(heap::RESPONSE_REJECTED))?;
-        let sha256 = blob.sha256.clone();
-        let decode = move || {
+        let (sha256, bytes) = (blob.sha256.clone(), blob.bytes);
+        let decode = move || -> Result<Result<T::Content, String>> {
+            // The JSON, and the strings that are parsed from it.
+            let reservation = work::reserve(bytes.saturating_mul(2))?;
             let mut json = String::new();
             for (index, part) in parts.iter().filter_map(|part| part.formal.as_ref()).enumerate() {
                 let start = if index == 0 { 0 } else { CONTINUATION.len() };
                 json.push_str(part.content().get(start..).unwrap_or_default());
             }
             if naming::sha256_hex(json.as_bytes()) != sha256 {
-                return Err("checksum mismatch".to_owned());
+                return Ok(Err("checksum mismatch".to_owned()));
             }
-            serde_json::from_str::<T::Content>(&json).map_err(|error| error.to_string())
+            let parsed = if T::IS_LARGE {
+                serde_json::from_str(&json)
+            } else {
+                drop(reservation);
+                work::parse(json.as_bytes())?
+            };
+            Ok(parsed.map_err(|error| error.to_string()))
         };
-        let decoded = compute(blob.bytes > INLINE_BYTES_MAX, decode).await?;
+        let decoded = work::compute(bytes > work::INLINE_BYTES_MAX, decode).await??;
         decoded.map_err(|reason| unreadable(&record.namespace, &key, &reason))
     }
 }

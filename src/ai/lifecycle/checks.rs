@@ -1,8 +1,10 @@
 //! Rejects a change before its commit if it could not be written in Nacos' layout.
 
-use super::{ResourceType, Resources, Snapshot, compute};
+use super::projection::is_large;
+use super::{ResourceType, Resources, Snapshot};
 use crate::record::{LATEST, Record, Status};
 use crate::store::Key;
+use crate::work::compute;
 use crate::{Error, Result};
 
 impl<T: ResourceType> Resources<'_, T> {
@@ -22,11 +24,12 @@ impl<T: ResourceType> Resources<'_, T> {
         if let Some(fixed) = T::version_service(&published, &version, &content) {
             self.cx.store().validate_service(&fixed).await?;
         }
+        let is_large = T::IS_LARGE || self.cx.is_large() || is_large(&version);
         let files = move || {
             let files = T::version_files(&published, &version, &content)?;
             Ok::<_, Error>((files, T::index_files(&published, Some(&content))?))
         };
-        let (files, index) = compute(T::IS_LARGE, files).await??;
+        let (files, index) = compute(is_large, files).await??;
         for file in files.iter().chain(&index) {
             self.cx.store().validate(&record.namespace, file)?;
         }

@@ -4,11 +4,11 @@
 //! written anything therefore checks afterwards that the record is unchanged, and otherwise
 //! repeats its work for the new state. So the last write to each config is for the last state.
 
-use super::blob::INLINE_BYTES_MAX;
 use super::write::{ATTEMPTS_MAX, contended};
-use super::{ResourceType, Resources, Snapshot, compute, record_key};
+use super::{ResourceType, Resources, Snapshot, record_key};
 use crate::record::{Pending, Record, Retired, ServiceRef, Transition, Version};
 use crate::store::{File, FixedService, Key, Service};
+use crate::work::{INLINE_BYTES_MAX, compute};
 use crate::{Error, Result, naming};
 use futures_util::future::join_all;
 use nacre_shards::message::answer::Reason;
@@ -283,6 +283,6 @@ fn unfinished(error: Error) -> Error {
     error.with_message(message)
 }
 
-fn is_large(version: &Version) -> bool {
+pub(super) fn is_large(version: &Version) -> bool {
     version.content.as_ref().is_some_and(|blob| blob.bytes > INLINE_BYTES_MAX)
 }

@@ -8,6 +8,8 @@ use serde_json::{Map, Value, json};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
+const TAGS_MAX: usize = 1_024;
+
 pub fn routes<T: ResourceType>() -> Vec<Route> {
     let path = |operation: &str| format!("{}/{operation}", T::PATH);
     let named = |route: Route, parameters: &str| {
@@ -79,7 +81,7 @@ async fn delete_draft<T: ResourceType>(cx: &Context) -> Result<Response> {
 }
 
 async fn set_labels<T: ResourceType>(cx: &Context) -> Result<Response> {
-    let labels: BTreeMap<String, String> = cx.required_json("labels")?;
+    let labels: BTreeMap<String, String> = cx.required_json("labels").await?;
     update::<T>(cx, |record| record.set_labels(labels.clone())).await.map(|_| Response::ok())
 }
 
@@ -115,6 +117,10 @@ async fn set_description<T: ResourceType>(cx: &Context) -> Result<Response> {
 
 /// Parses a JSON array of strings, or a comma-separated list.
 pub fn parse_tags(text: &str) -> Result<Vec<String>> {
+    if text.matches(',').count() >= TAGS_MAX {
+        crate::metrics::limit_reached("tags");
+        return Err(Error::invalid(format!("a resource has at most {TAGS_MAX} tags")));
+    }
     let tags: Vec<String> = match text.trim_start().starts_with('[') {
         true => serde_json::from_str(text)
             .map_err(|_| Error::invalid("bizTags is not a JSON array of strings"))?,

@@ -1,8 +1,9 @@
 //! Commits changes to a record by CAS.
 
-use super::{ResourceType, Resources, Snapshot, check_name, compute, record_key};
+use super::{ResourceType, Resources, Snapshot, check_name, record_key, unless_damaged};
 use crate::record::{Blob, LATEST, Pending, Record, Retired, ServiceRef, Status, Version};
 use crate::store::File;
+use crate::work::compute;
 use crate::{Action, Error, Result, metrics, naming};
 use nacre_runtime::executor;
 use nacre_shards::message::answer::Reason;
@@ -58,7 +59,7 @@ impl<T: ResourceType> Resources<'_, T> {
             let json = serde_json::to_string(&content).map_err(encoding_error)?;
             Ok::<_, Error>((naming::sha256_hex(json.as_bytes()), json, content))
         };
-        let (sha256, json, content) = compute(T::IS_LARGE, encode).await??;
+        let (sha256, json, content) = compute(T::IS_LARGE || self.cx.is_large(), encode).await??;
         let (mut unchecked, mut blob) = (Some(content), None::<Blob>);
         let (mut keys, mut outcome) = (Vec::new(), Err(None));
         for attempt in 0..ATTEMPTS_MAX {
@@ -232,7 +233,7 @@ impl<T: ResourceType> Resources<'_, T> {
             let message = format!("the metadata of {} exceeds {RECORD_BYTES_MAX} bytes", new.name);
             return Err(Error::too_large(message));
         }
-        new.pending = Some(self.pending_work(&old.record, &new));
+        new.pending = Some(self.pending_work(&old.record, &new)?);
         self.replace(old, new).await
     }
 
@@ -255,7 +256,7 @@ impl<T: ResourceType> Resources<'_, T> {
     }
 
     /// What has to follow the change from `old` to `new`, with the work left by earlier writes.
-    fn pending_work(&self, old: &Record, new: &Record) -> Pending {
+    fn pending_work(&self, old: &Record, new: &Record) -> Result<Pending> {
         let mut pending = old.pending.clone().unwrap_or_default();
         let changed = new.versions.iter().filter(|it| old.version(&it.version) != Some(it));
         pending.versions.extend(changed.map(|it| it.version.clone()));
@@ -275,7 +276,8 @@ impl<T: ResourceType> Resources<'_, T> {
             }
             // Its content is in the configs to be removed, so their names are needed in advance.
             // A damaged version can be deleted too; its configs then stay.
-            if let Ok(content) = T::foreign_content(self.cx.store(), old, version) {
+            let content = unless_damaged(T::foreign_content(self.cx.store(), old, version))?;
+            if let Some(content) = content {
                 let files = T::version_files(old, version, &content).unwrap_or_default();
                 pending.stale.extend(files.into_iter().map(|file| file.key));
                 if let Some(fixed) = T::version_service(old, version, &content) {
@@ -290,7 +292,7 @@ impl<T: ResourceType> Resources<'_, T> {
         if !old.is_new() && T::owns_index(old) {
             pending.stale.extend(T::index_keys(old));
         }
-        pending
+        Ok(pending)
     }
 }
 

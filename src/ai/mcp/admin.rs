@@ -2,7 +2,8 @@
 
 use super::spec::Specification;
 use super::write::{self, Mode};
-use super::{Mcp, basic_info, detail, endpoints, id, layout, version_not_found, version_summary};
+use super::{Mcp, Unset, basic_info, detail, endpoints, id, layout, nulls, outline};
+use super::{version_not_found, version_summary};
 use crate::Verb::{Delete, Get, Post, Put};
 use crate::document;
 use crate::lifecycle::{self, ResourceType, Resources};
@@ -38,7 +39,7 @@ async fn addressed(cx: &Context) -> Result<Record> {
     let (name, wanted) = (cx.param("mcpName"), cx.param("mcpId"));
     let record = match (name, wanted) {
         (Some(name), _) => resources.find(name).await?,
-        (None, Some(wanted)) => match layout::name_by_id(cx.store(), cx.namespace(), wanted) {
+        (None, Some(wanted)) => match layout::name_by_id(cx.store(), cx.namespace(), wanted)? {
             Some(name) => resources.find(&name).await?,
             None => resources.list().await?.into_iter().find(|record| id(record) == wanted),
         },
@@ -57,29 +58,29 @@ async fn get(cx: &Context) -> Result<Response> {
     let (record, wanted) = (addressed(cx).await?, cx.param("version"));
     let version = wanted.map_or(default_version(&record), |version| record.version(version));
     let version = version.ok_or_else(|| version_not_found(&record, wanted))?;
-    Ok(Response::data(detail(cx, &record, version).await?))
+    detail(cx, &record, version, Unset::Null).await?.into_response()
 }
 
 async fn list(cx: &Context) -> Result<Response> {
     let (page, records) = (cx.page(100)?, search::filter::<Mcp>(cx).await?);
-    let resources = Resources::<Mcp>::new(cx);
     let (total, mut items) = (records.len(), Vec::new());
     for record in page.slice(records) {
         let mut item = Value::Object(lifecycle::summary(cx, &record));
-        if let Some(summary) = layout::published_summary(cx.store(), &record) {
+        if let Some(summary) = layout::published_summary(cx.store(), &record)? {
             document::merge(&mut item, summary);
         } else if let Some(version) = default_version(&record) {
-            let content = resources.content(&record, version).await?;
+            let content = outline(cx, &record, version).await?;
             document::merge(&mut item, basic_info(&record, version, &content));
         }
+        nulls::add_to_server(&mut item);
         items.push(item);
     }
     Ok(Response::page(total, page, items))
 }
 
 /// The specification of the forms that publish directly, which need an endpoint.
-fn direct_specification(cx: &Context) -> Result<Specification> {
-    let spec = Specification::from_request(cx)?;
+async fn direct_specification(cx: &Context) -> Result<Specification> {
+    let spec = Specification::from_request(cx).await?;
     match spec.has_endpoint || spec.content.is_local() {
         true => Ok(spec),
         false => Err(Error::missing("endpointSpecification")),
@@ -87,12 +88,12 @@ fn direct_specification(cx: &Context) -> Result<Specification> {
 }
 
 async fn create(cx: &Context) -> Result<Response> {
-    Ok(Response::data(id(&write::save(cx, direct_specification(cx)?, Mode::Create).await?)))
+    Ok(Response::data(id(&write::save(cx, direct_specification(cx).await?, Mode::Create).await?)))
 }
 
 async fn update(cx: &Context) -> Result<Response> {
     let mode = Mode::Update { as_latest: cx.flag("latest")?.unwrap_or(true) };
-    write::save(cx, direct_specification(cx)?, mode).await?;
+    write::save(cx, direct_specification(cx).await?, mode).await?;
     Ok(Response::ok())
 }
 
@@ -137,7 +138,7 @@ async fn update_draft(cx: &Context) -> Result<Response> {
 }
 
 async fn save_draft(cx: &Context, mode: Mode) -> Result<Response> {
-    let spec = Specification::from_request(cx)?;
+    let spec = Specification::from_request(cx).await?;
     let version = spec.version.clone();
     version_response(cx, &write::save(cx, spec, mode).await?, &version).await
 }

@@ -2,14 +2,14 @@
 
 use super::spec::Specification;
 use super::write::{self, Mode};
-use super::{Mcp, detail, endpoints, id, published_summary, version_not_found};
-use crate::Action::{Read, Write};
+use super::{Mcp, Unset, detail, endpoints, id, nulls, outline, published_summary, version_not_found};
+use crate::Action::Write;
 use crate::Verb::{Get, Post};
 use crate::document::{self, items};
 use crate::lifecycle::Resources;
 use crate::record::Record;
 use crate::store::{Instance, Service};
-use crate::{Context, Error, Response, Result, Route, Rpc, search};
+use crate::{Context, Document, Error, Response, Result, Route, Rpc, search};
 use nacre_proto::code::Code;
 use serde_json::{Value, json};
 
@@ -17,7 +17,7 @@ const FILTER_VALUES_MAX: usize = 32;
 
 pub fn rpcs() -> Vec<Rpc> {
     vec![
-        Rpc::new("QueryMcpServerRequest", "QueryMcpServerResponse", Read, "mcpName", query_rpc),
+        Rpc::query(["QueryMcpServerRequest", "QueryMcpServerResponse"], "mcpName", "mcpServerDetailInfo", query_rpc),
         Rpc::new(
             "ReleaseMcpServerRequest",
             "ReleaseMcpServerResponse",
@@ -49,25 +49,31 @@ pub fn routes() -> Vec<Route> {
     ]
 }
 
-async fn query(cx: &Context) -> Result<Value> {
+async fn query(cx: &Context, unset: Unset) -> Result<Document> {
     let record = Resources::<Mcp>::new(cx).get(cx.required("mcpName")?).await?;
     let wanted = cx.param("version");
     let version = record.resolve(wanted, None).ok_or_else(|| version_not_found(&record, wanted))?;
-    detail(cx, &record, version).await
+    detail(cx, &record, version, unset).await
 }
 
-async fn query_rpc(cx: &Context) -> Result<Value> {
-    Ok(json!({"mcpServerDetailInfo": query(cx).await?}))
+async fn query_rpc(cx: &Context) -> Result<Document> {
+    query(cx, Unset::Omitted).await
 }
 
 async fn query_http(cx: &Context) -> Result<Response> {
-    Ok(Response::data(query(cx).await?))
+    query(cx, Unset::Null).await?.into_response()
 }
 
 async fn release(cx: &Context) -> Result<Record> {
     let mode =
         if cx.flag("createDraft")? == Some(true) { Mode::CreateDraft } else { Mode::Release };
-    write::save(cx, Specification::from_request(cx)?, mode).await
+    let spec = Specification::from_request(cx).await?;
+    if mode == Mode::Release
+        && let Some(record) = write::withdrawn(cx, &spec).await?
+    {
+        return Ok(record);
+    }
+    write::save(cx, spec, mode).await
 }
 
 async fn release_rpc(cx: &Context) -> Result<Value> {
@@ -125,7 +131,7 @@ pub(super) async fn registration(
     let wanted = cx.param("version");
     let version = wanted.map_or(record.latest(), |version| record.version(version));
     let version = version.ok_or_else(|| version_not_found(record, wanted))?;
-    let content = Resources::<Mcp>::new(cx).content(record, version).await?;
+    let content = outline(cx, record, version).await?;
     let service = endpoints::registration_service(cx.namespace(), &content);
     let service = service.ok_or_else(|| no_service(record))?;
     endpoints::authorize(cx, Write, &record.name, &service).await?;
@@ -143,7 +149,7 @@ pub(super) async fn registered_services(
     let wanted = cx.param("version");
     let mut services: Vec<Service> = Vec::new();
     for version in record.versions.iter().filter(|it| wanted.is_none_or(|v| v == it.version)) {
-        let content = Resources::<Mcp>::new(cx).content(record, version).await?;
+        let content = outline(cx, record, version).await?;
         services.extend(endpoints::registration_service(cx.namespace(), &content));
     }
     if services.is_empty() {
@@ -180,7 +186,17 @@ async fn find(cx: &Context) -> Result<Response> {
             && has_any(&capabilities, items(&summary["capabilities"]))
     };
     let records = search::online::<Mcp>(cx, "query").await?;
-    let summaries = records.iter().filter_map(|record| published_summary(cx.store(), record));
-    let found: Vec<_> = summaries.filter(matches).collect();
-    Ok(Response::page(found.len(), page, page.slice(found)))
+    let mut found = Vec::new();
+    for record in &records {
+        let is_unfiltered = protocols.is_empty() && capabilities.is_empty();
+        if is_unfiltered || published_summary(cx.store(), record)?.is_some_and(|it| matches(&it)) {
+            found.push(record);
+        }
+    }
+    let (total, mut summaries) = (found.len(), Vec::new());
+    for record in page.slice(found) {
+        summaries.extend(published_summary(cx.store(), record)?);
+    }
+    summaries.iter_mut().for_each(nulls::add_to_server);
+    Ok(Response::page(total, page, summaries))
 }

@@ -4,7 +4,7 @@ use super::spec::Content;
 use crate::document::{self, compact, text};
 use crate::record::{Record, Version};
 use crate::store::{FixedService, Instance, Service};
-use crate::{Action, Context, Error, Result};
+use crate::{Action, Context, Error, Result, work};
 use serde_json::{Value, json};
 
 const GROUP: &str = "mcp-endpoints";
@@ -187,13 +187,15 @@ pub(crate) async fn list(
     record: &Record,
     content: &Content,
 ) -> Result<(Vec<Value>, Vec<Value>)> {
-    let describe = |addresses: Vec<(String, u16)>, common: Value| -> Vec<Value> {
+    let describe = |addresses: Vec<(String, u16)>, common: Value| -> Result<Vec<Value>> {
+        let each = work::tree_bytes(common.to_string().as_bytes());
+        let _reservation = work::reserve(each * addresses.len() * work::COPIES)?;
         let one = |(host, port): (String, u16)| {
             let mut endpoint = json!({"address": host, "port": port});
             document::merge(&mut endpoint, common.clone());
             endpoint
         };
-        addresses.into_iter().map(one).collect()
+        Ok(addresses.into_iter().map(one).collect())
     };
     let addresses = match referenced(&record.namespace, content.service_ref()) {
         Some(service) => healthy(cx, &service).await?,
@@ -201,14 +203,15 @@ pub(crate) async fn list(
     };
     let path = &content.server["remoteServerConfig"]["exportPath"];
     let protocol = &content.service_ref()["transportProtocol"];
-    let backend = describe(addresses, json!({"protocol": protocol, "path": path}));
+    let own = json!({"protocol": protocol, "path": path});
+    let backend = describe(addresses.clone(), own.clone())?;
     let mut frontend = Vec::new();
     for config in content.front_endpoints() {
         let common = document::pick(config, &["type", "protocol", "path", "headers"]);
         frontend.extend(match Front::new(&record.namespace, config) {
-            Ok(Front::Service(service)) => describe(healthy(cx, &service).await?, common),
-            Ok(Front::Address(host, port)) => describe(vec![(host, port)], common),
-            Ok(Front::Backend) => backend.clone(),
+            Ok(Front::Service(service)) => describe(healthy(cx, &service).await?, common)?,
+            Ok(Front::Address(host, port)) => describe(vec![(host, port)], common)?,
+            Ok(Front::Backend) => describe(addresses.clone(), own.clone())?,
             // Only configs that another program wrote are unchecked.
             Err(_) => Vec::new(),
         });

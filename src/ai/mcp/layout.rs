@@ -2,13 +2,14 @@
 
 use super::spec::Content;
 use super::{basic_info, id, online_versions};
+use crate::cache::{self, Entry};
 use crate::document::{self, items, text};
 use crate::record::{Record, Version};
 use crate::store::{File, Key, Store};
 use crate::{Error, Result};
-use serde_json::{Value, json};
-use std::cell::RefCell;
-use std::collections::HashMap;
+use serde_json::{Map, Value, json};
+use std::collections::BTreeSet;
+use std::rc::Rc;
 
 const VERSIONS_GROUP: &str = "mcp-server-versions";
 const SERVER_GROUP: &str = "mcp-server";
@@ -21,12 +22,6 @@ const NAME_TAG: &str = "mcpServerName=";
 
 /// The config API's limit for one tag.
 const TAG_CHARS_MAX: usize = 64;
-
-thread_local! {
-    /// Names and IDs from this core's last scan, so that a list does not scan once per server.
-    /// Entries are only hints, and are verified on use.
-    static LAST_SCAN: RefCell<HashMap<String, String>> = RefCell::default();
-}
 
 pub fn versions_key(id: &str) -> Key {
     Key::new(VERSIONS_GROUP, format!("{id}{VERSIONS_SUFFIX}"))
@@ -75,49 +70,59 @@ pub fn versions_file(record: &Record, latest: &Version, content: &Content) -> Fi
 }
 
 /// A config that holds a JSON object.
-fn read(store: &Store, namespace: &str, key: &Key) -> Option<Value> {
-    serde_json::from_str(&store.get(namespace, key)?.content).ok().filter(Value::is_object)
+fn read(store: &Store, namespace: &str, key: &Key) -> Result<Option<Value>> {
+    Ok(store.json(namespace, key)?.filter(Value::is_object))
 }
 
 /// The name in the versions file with this ID.
-pub fn name_by_id(store: &Store, namespace: &str, id: &str) -> Option<String> {
+pub fn name_by_id(store: &Store, namespace: &str, id: &str) -> Result<Option<String>> {
     let key = versions_key(id);
-    let tags = store.tags(namespace, &key)?;
-    match tags.split(',').find_map(|tag| tag.strip_prefix(NAME_TAG)) {
+    let Some(tags) = store.tags(namespace, &key) else { return Ok(None) };
+    Ok(match tags.split(',').find_map(|tag| tag.strip_prefix(NAME_TAG)) {
         Some(name) => Some(name.to_owned()),
         // A long name has no tag, and programs that use the config SDK cannot set one.
-        None => text(&read(store, namespace, &key)?["name"]).map(str::to_owned),
-    }
+        None => store.outline(namespace, &key)?.and_then(|it| Some(text(&it["name"])?.to_owned())),
+    })
 }
 
 /// Whether any config is named after this ID.
 pub fn is_id_in_use(store: &Store, namespace: &str, id: &str) -> bool {
-    let has_id = |group| store.list(namespace, group).iter().any(|key| key.data_id.starts_with(id));
+    let has_id = |group| !store.list_prefix(namespace, group, id).is_empty();
     has_id(VERSIONS_GROUP) || has_id(SERVER_GROUP)
 }
 
-/// The names of all servers that have a versions file.
-pub fn names(store: &Store, namespace: &str) -> Vec<String> {
-    let mut keys = store.list(namespace, VERSIONS_GROUP);
-    keys.sort_by(|a, b| b.data_id.cmp(&a.data_id));
-    let entry = |key: &Key| {
-        let id = key.data_id.strip_suffix(VERSIONS_SUFFIX)?;
-        Some((name_by_id(store, namespace, id)?, id.to_owned()))
-    };
-    // If two files have the same name, every node chooses the smaller ID.
-    let ids: HashMap<_, _> = keys.iter().filter_map(entry).collect();
-    let names = ids.keys().cloned().collect();
-    LAST_SCAN.set(ids);
-    names
+fn scan_key(namespace: &str) -> String {
+    format!("mcp-ids {namespace}")
 }
 
-fn id_by_name(store: &Store, namespace: &str, name: &str) -> Option<String> {
-    let scanned = || LAST_SCAN.with_borrow(|ids| ids.get(name).cloned());
-    let is_current = |id: &String| name_by_id(store, namespace, id).is_some_and(|it| it == name);
-    scanned().filter(is_current).or_else(|| {
-        names(store, namespace);
-        scanned()
-    })
+/// Reads the ID of each name. The result is cached as a hint, so that a list scans only once.
+fn scan(store: &Store, namespace: &str) -> Result<Rc<Entry>> {
+    let mut ids = Map::new();
+    // If two files have the same name, every node chooses the smaller ID.
+    for key in store.list(namespace, VERSIONS_GROUP) {
+        if let Some(id) = key.data_id.strip_suffix(VERSIONS_SUFFIX)
+            && let Some(name) = name_by_id(store, namespace, id)?
+        {
+            ids.entry(name).or_insert(id.into());
+        }
+    }
+    Ok(cache::put(scan_key(namespace), Entry::from_tree(ids.into())))
+}
+
+/// The names of all servers that have a versions file.
+pub fn names(store: &Store, namespace: &str) -> Result<BTreeSet<String>> {
+    let ids = scan(store, namespace)?;
+    Ok(ids.tree.as_object().into_iter().flat_map(Map::keys).cloned().collect())
+}
+
+fn id_by_name(store: &Store, namespace: &str, name: &str) -> Result<Option<String>> {
+    let find = |ids: Rc<Entry>| ids.tree[name].as_str().map(str::to_owned);
+    if let Some(id) = cache::get(&scan_key(namespace)).and_then(find)
+        && name_by_id(store, namespace, &id)?.is_some_and(|it| it == name)
+    {
+        return Ok(Some(id));
+    }
+    Ok(find(scan(store, namespace)?))
 }
 
 pub fn published_namespaces(store: &Store) -> Vec<String> {
@@ -125,9 +130,9 @@ pub fn published_namespaces(store: &Store) -> Vec<String> {
 }
 
 /// The basic information of the latest version, which is cheaper to read than its content.
-pub fn published_summary(store: &Store, record: &Record) -> Option<Value> {
-    let latest = record.latest()?;
-    let mut summary = read(store, &record.namespace, &versions_key(id(record)))?;
+pub fn published_summary(store: &Store, record: &Record) -> Result<Option<Value>> {
+    let summary = read(store, &record.namespace, &versions_key(id(record)))?;
+    let (Some(latest), Some(mut summary)) = (record.latest(), summary) else { return Ok(None) };
     let members = json!({
         "namespaceId": record.namespace,
         "id": id(record),
@@ -139,7 +144,7 @@ pub fn published_summary(store: &Store, record: &Record) -> Option<Value> {
         "versionDetails": online_versions(record),
     });
     document::merge(&mut summary, members);
-    Some(summary)
+    Ok(Some(summary))
 }
 
 /// The record that a versions file describes.
@@ -149,19 +154,20 @@ pub fn read_record(
     name: &str,
     id: Option<&str>,
 ) -> Result<Option<Record>> {
-    let id = id.map(str::to_owned).or_else(|| id_by_name(store, namespace, name));
-    let stored = id.as_deref().and_then(|id| store.get(namespace, &versions_key(id)));
-    let (Some(id), Some(stored)) = (id, stored) else { return Ok(None) };
-    let info: Value = serde_json::from_str(&stored.content).unwrap_or_default();
+    let id = id.map_or_else(|| id_by_name(store, namespace, name), |id| Ok(Some(id.to_owned())))?;
+    let Some(id) = id else { return Ok(None) };
+    let key = versions_key(&id);
+    let Some(info) = store.outline(namespace, &key)? else { return Ok(None) };
+    let (created_ms, modified_ms) = store.times_ms(namespace, &key).unwrap_or_default();
     let mut record = Record::new(name);
     namespace.clone_into(&mut record.namespace);
     record.extra.insert("id".to_owned(), id.into());
     record.enabled = info["enabled"] != false;
     record.description = info["description"].as_str().unwrap_or_default().to_owned();
-    (record.create_time, record.update_time) = (stored.created_ms, stored.modified_ms);
+    (record.create_time, record.update_time) = (created_ms, modified_ms);
     for detail in items(&info["versionDetails"]) {
         if let Some(name) = text(&detail["version"]).filter(|it| record.version(it).is_none()) {
-            let time = document::parse_date(&detail["release_date"]).unwrap_or(stored.created_ms);
+            let time = document::parse_date(&detail["release_date"]).unwrap_or(created_ms);
             let version = record.add_online(name, info["latestPublishedVersion"] == name)?;
             (version.create_time, version.update_time, version.publish_time) = (time, time, time);
         }
@@ -169,20 +175,27 @@ pub fn read_record(
     Ok((!record.versions.is_empty()).then_some(record))
 }
 
+/// The configs with the server, the tools and the resources of a version.
+pub fn content_keys(store: &Store, record: &Record, version: &Version) -> Result<[Option<Key>; 3]> {
+    let key = version_key(SERVER_GROUP, record, version);
+    let server = store.outline(&record.namespace, &key)?.unwrap_or_default();
+    let part = |group: &str, member: &str| {
+        let key = text(&server[member]).map(|data_id| Key::new(group, data_id));
+        // As in Nacos, a reference to a missing file means that there is no such part.
+        key.filter(|key| store.tags(&record.namespace, key).is_some())
+    };
+    let tools = part(TOOLS_GROUP, "toolsDescriptionRef");
+    Ok([Some(key), tools, part(RESOURCES_GROUP, "resourceDescriptionRef")])
+}
+
 pub fn read_content(store: &Store, record: &Record, version: &Version) -> Result<Content> {
     let read = |key: Key| {
-        read(store, &record.namespace, &key).ok_or_else(|| {
+        read(store, &record.namespace, &key)?.ok_or_else(|| {
             let (id, group) = (&key.data_id, &key.group);
             Error::internal(format!("config {id} in group {group} is missing or no JSON object"))
         })
     };
-    let server = read(version_key(SERVER_GROUP, record, version))?;
-    let part = |group: &str, member: &str| {
-        let key = text(&server[member]).map(|data_id| Key::new(group, data_id));
-        // As in Nacos, a reference to a missing file means that there is no such part.
-        key.filter(|key| store.tags(&record.namespace, key).is_some()).map(&read).transpose()
-    };
-    let tools = part(TOOLS_GROUP, "toolsDescriptionRef")?;
-    let resources = part(RESOURCES_GROUP, "resourceDescriptionRef")?;
-    Ok(Content::new(server, tools, resources))
+    let [server, tools, resources] =
+        content_keys(store, record, version)?.map(|key| key.map(read).transpose());
+    Ok(Content::new(server?.unwrap_or_default(), tools?, resources?))
 }

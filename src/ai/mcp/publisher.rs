@@ -181,25 +181,18 @@ async fn heartbeat(cx: &Context) -> Result<Response> {
 /// Returns false if the instance does not exist.
 async fn renew(cx: &Context, service: &Service, instance: &Instance) -> Result<bool> {
     let call = Call::Beat { name: name(service), address: address(instance), instance: None };
-    Ok(!matches!(ask(cx, call).await?, Answer::UnknownInstance))
+    Ok(!matches!(cx.store().ask(call).await?, Answer::UnknownInstance))
 }
 
 async fn add(cx: &Context, service: &Service, instance: &Instance) -> Result<()> {
     let call = Call::Register { name: name(service), instance: instance.to_wire(true) };
-    ask(cx, call).await.map(drop)
+    cx.store().ask(call).await.map(drop)
 }
 
 async fn remove(cx: &Context, service: &Service, instance: &Instance) -> Result<()> {
     let call =
         Call::Deregister { name: name(service), address: address(instance), ephemeral: true };
-    ask(cx, call).await.map(drop)
-}
-
-async fn ask(cx: &Context, call: Call) -> Result<Answer> {
-    match cx.store().backend().shard_client.ask(call).await {
-        Answer::Refused(refused) => Err(refused.into()),
-        answer => Ok(answer),
-    }
+    cx.store().ask(call).await.map(drop)
 }
 
 fn name(service: &Service) -> Name {

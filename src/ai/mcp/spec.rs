@@ -136,8 +136,8 @@ pub struct Specification {
 
 impl Specification {
     /// Reads the four specifications of a form or gRPC request.
-    pub fn from_request(cx: &Context) -> Result<Self> {
-        let server = SERVER.read(cx, "serverSpecification")?;
+    pub async fn from_request(cx: &Context) -> Result<Self> {
+        let server = SERVER.read(cx, "serverSpecification").await?;
         let mut server = server.ok_or_else(|| Error::missing("serverSpecification"))?;
         if let Some(version) = text(&server["versionDetail"]["version"]) {
             server["version"] = json!(version);
@@ -152,9 +152,9 @@ impl Specification {
                 _ => {}
             }
         }
-        let tools = TOOLS.read(cx, "toolSpecification")?;
-        let resources = RESOURCES.read(cx, "resourceSpecification")?;
-        let endpoint = ENDPOINT.read(cx, "endpointSpecification")?.unwrap_or_default();
+        let tools = TOOLS.read(cx, "toolSpecification").await?;
+        let resources = RESOURCES.read(cx, "resourceSpecification").await?;
+        let endpoint = ENDPOINT.read(cx, "endpointSpecification").await?.unwrap_or_default();
         Self::new(cx.namespace(), server, tools, resources, &endpoint)
     }
 

@@ -1,11 +1,13 @@
 //! Stores a version of an MCP server.
 
-use super::spec::Specification;
+use super::spec::{Content, Specification};
 use super::{Mcp, endpoints, id, layout};
+use crate::document::items;
 use crate::lifecycle::{ResourceType, Resources};
 use crate::record::{Record, Status};
 use crate::{Context, Error, Result};
 use nacre_proto::code::Code;
+use std::collections::BTreeSet;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
@@ -19,6 +21,25 @@ pub enum Mode {
     },
     CreateDraft,
     UpdateDraft,
+}
+
+/// The server, if an administrator has withdrawn the version that `spec` repeats. A restarting
+/// server cannot query that version and releases it again; after a conflict it would never register
+/// its endpoint. Descriptions may have been edited, so only the protocol and the tools' names count.
+pub async fn withdrawn(cx: &Context, spec: &Specification) -> Result<Option<Record>> {
+    let resources = Resources::<Mcp>::new(cx);
+    let Some(record) = resources.find(&spec.name).await? else { return Ok(None) };
+    let is_hidden = record.resolve(Some(&spec.version), None).is_none();
+    let version = record.version(&spec.version).filter(|it| is_hidden && it.status.is_published());
+    // The repetition of an interrupted release must complete it.
+    let Some(version) = version.filter(|_| record.pending.is_none()) else { return Ok(None) };
+    let identity = |content: &Content| {
+        let tools = content.tools.iter().flat_map(|tools| items(&tools["tools"]));
+        let names: BTreeSet<_> = tools.map(|tool| tool["name"].to_string()).collect();
+        (content.server["protocol"].clone(), names)
+    };
+    let is_same = identity(&resources.content(&record, version).await?) == identity(&spec.content);
+    Ok(is_same.then_some(record))
 }
 
 pub async fn save(cx: &Context, spec: Specification, mode: Mode) -> Result<Record> {

@@ -1,34 +1,42 @@
 //! Queries of clients and administrators.
 
-use super::{KEY, Prompt};
+use super::{Content, KEY, Prompt};
 use crate::bundle::read::{attachment, md5, resolve, select};
+use crate::cache::Entry;
 use crate::lifecycle::{self, Resources};
 use crate::record::{Record, Version};
-use crate::{Context, Error, Response, Result, search};
+use crate::{Context, Document, Error, Response, Result, search, work};
 use serde_json::{Value, json};
 
 async fn record(cx: &Context) -> Result<Record> {
     Resources::<Prompt>::new(cx).get(cx.required(KEY)?).await
 }
 
-/// The prompt for a client, or `None` if the client has it already.
-async fn changed(cx: &Context) -> Result<Option<Value>> {
+/// The content and the MD5 of a version, with further members.
+async fn document(
+    cx: &Context,
+    record: &Record,
+    version: &Version,
+    mut members: Value,
+) -> Result<Document> {
+    let encode = |content: Content| work::encode(b"", &content, b"").map(Entry::from_bytes);
+    let content = Resources::<Prompt>::new(cx).derived((record, version), "json", encode).await?;
+    members["md5"] = md5(version).into();
+    Document::new(&content.encoded, &members)
+}
+
+/// The prompt for a client, unless it has it already.
+pub async fn query(cx: &Context) -> Result<Document> {
     let record = record(cx).await?;
     let version = resolve(cx, &record)?;
     if cx.param("md5") == Some(md5(version).as_str()) {
-        return Ok(None);
+        return Err(Error::not_modified());
     }
-    let content = Resources::<Prompt>::new(cx).content(&record, version).await?;
-    Ok(Some(content.to_json(&record, version)))
-}
-
-pub async fn query(cx: &Context) -> Result<Value> {
-    let prompt = changed(cx).await?.ok_or_else(Error::not_modified)?;
-    Ok(json!({"promptInfo": prompt}))
+    document(cx, &record, version, json!({KEY: record.name, "version": version.version})).await
 }
 
 pub async fn get(cx: &Context) -> Result<Response> {
-    Ok(changed(cx).await?.map_or_else(Response::not_modified, Response::data))
+    query(cx).await?.into_response()
 }
 
 fn summary(cx: &Context, record: &Record) -> Value {
@@ -96,16 +104,20 @@ async fn version_detail(cx: &Context, record: &Record, version: &Version) -> Res
     Ok(detail)
 }
 
+async fn detail_response(cx: &Context, record: &Record, version: &Version) -> Result<Response> {
+    document(cx, record, version, version_summary(record, version)).await?.into_response()
+}
+
 pub async fn version(cx: &Context) -> Result<Response> {
     let record = record(cx).await?;
     let version = select(&record, cx.param("version"))?;
-    Ok(Response::data(version_detail(cx, &record, version).await?))
+    detail_response(cx, &record, version).await
 }
 
 pub async fn detail(cx: &Context) -> Result<Response> {
     let record = record(cx).await?;
     let version = resolve(cx, &record)?;
-    Ok(Response::data(version_detail(cx, &record, version).await?))
+    detail_response(cx, &record, version).await
 }
 
 /// A version as Markdown. The front matter has JSON values, which are also YAML.

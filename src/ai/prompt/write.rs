@@ -12,9 +12,9 @@ use serde_json::json;
 /// Space in a prompt's config for its key, version and MD5.
 const ENVELOPE_BYTES: usize = 2_048;
 
-fn from_request(cx: &Context) -> Result<Content> {
+async fn from_request(cx: &Context) -> Result<Content> {
     let template = cx.required("template")?.to_owned();
-    let variables: Vec<Variable> = cx.json("variables")?.unwrap_or_default();
+    let variables: Vec<Variable> = cx.json("variables").await?.unwrap_or_default();
     if variables.iter().any(|variable| variable.name.trim().is_empty()) {
         return Err(Error::invalid("a variable has no name"));
     }
@@ -65,7 +65,7 @@ pub async fn create_draft(cx: &Context) -> Result<Response> {
         (Some(_), Some(_)) => {
             return Err(Error::invalid("expected either template or basedOnVersion"));
         }
-        (_, None) => from_request(cx)?,
+        (_, None) => from_request(cx).await?,
         (None, base) => {
             let record = resources.get(cx.required(KEY)?).await?;
             resources.content(&record, select(&record, base)?).await?
@@ -86,7 +86,7 @@ pub async fn update_draft(cx: &Context) -> Result<Response> {
         }
         record.require_draft(cx.param("version"))
     };
-    save(cx, from_request(cx)?, choose).await?;
+    save(cx, from_request(cx).await?, choose).await?;
     Ok(Response::ok())
 }
 
@@ -96,7 +96,7 @@ pub async fn publish(cx: &Context) -> Result<Response> {
         record.add_online(version, true)?;
         Ok(version.to_owned())
     };
-    save(cx, from_request(cx)?, choose).await?;
+    save(cx, from_request(cx).await?, choose).await?;
     Ok(Response::data(true))
 }
 

@@ -1,5 +1,6 @@
 //! Converts between Nacos' server specification and the community's `server.json`.
 
+use super::{schema, secrets};
 use crate::document::{self, compact, date, items, text};
 use crate::mcp::spec::{Content, Specification};
 use crate::record::{Record, Version};
@@ -7,7 +8,10 @@ use crate::{Error, Result};
 use nacre_transport::outbound::{Endpoint, authority};
 use serde_json::{Value, json};
 
-const OFFICIAL: &str = "io.modelcontextprotocol.registry/official";
+pub const OFFICIAL: &str = "io.modelcontextprotocol.registry/official";
+
+/// The status of a version that its publisher or a moderator has withdrawn.
+pub const DELETED: &str = "deleted";
 
 /// The members that both formats share.
 const SHARED: &[&str] =
@@ -18,6 +22,11 @@ const TRANSPORTS: [(&str, &str); 2] = [("mcp-sse", "sse"), ("mcp-streamable", "s
 
 fn transport(name: &Value) -> Option<(&'static str, &'static str)> {
     TRANSPORTS.into_iter().find(|(nacos, community)| name == nacos || name == community)
+}
+
+/// When an entry last changed. Its server may have been enabled, or have got another latest version.
+pub fn updated_ms(record: &Record, version: &Version) -> u64 {
+    version.update_time.max(record.update_time)
 }
 
 /// A version with the registry's metadata.
@@ -44,11 +53,14 @@ pub fn entry(
     if !remotes.is_empty() {
         server["remotes"] = remotes.into();
     }
-    remove_secrets(&mut server);
+    schema::rename_old_members(&mut server);
+    secrets::remove(&mut server);
+    schema::conform(&mut server);
+    let status = text(&content.server["status"]).filter(|it| ["deprecated", DELETED].contains(it));
     let official = json!({
-        "status": text(&content.server["status"]).unwrap_or("active"),
+        "status": status.unwrap_or("active"),
         "publishedAt": date(version.publish_time),
-        "updatedAt": date(version.update_time),
+        "updatedAt": date(updated_ms(record, version)),
         "isLatest": crate::mcp::is_latest(record, version),
     });
     json!({"server": server, "_meta": {OFFICIAL: official}})
@@ -70,30 +82,14 @@ fn default_port(scheme: &str) -> u16 {
     if scheme == "https" { 443 } else { 80 }
 }
 
-/// Removes the values of inputs that are marked as secret. A value with `variables` is a template.
-fn remove_secrets(value: &mut Value) {
-    match value {
-        Value::Array(items) => items.iter_mut().for_each(remove_secrets),
-        Value::Object(members) => {
-            let is_set = |name| members.get(name) == Some(&Value::Bool(true));
-            if is_set("isSecret") || is_set("is_secret") {
-                let is_template = members.contains_key("variables");
-                members.retain(|name, _| match name.as_str() {
-                    "value" => is_template,
-                    name => !name.starts_with("default"),
-                });
-            }
-            members.values_mut().for_each(remove_secrets);
-        }
-        _ => {}
-    }
-}
-
 /// The specification of a `server.json`. Its first remote becomes the fixed address.
 pub fn specification(namespace: &str, mut server: Value) -> Result<Specification> {
     if !server.is_object() {
         return Err(Error::invalid("the source's entry is not a JSON object"));
     }
+    schema::rename_old_members(&mut server);
+    let version = server["versionDetail"]["version"].clone();
+    document::fill(&mut server, "version", version);
     // Members of Nacos' format must come from this conversion, not from the source.
     for name in ["id", "enabled", "versionDetail", "remoteServerConfig", "localServerConfig"] {
         document::remove(&mut server, name);

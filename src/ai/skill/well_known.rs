@@ -3,17 +3,19 @@
 
 use super::Skill;
 use crate::Verb::Get;
-use crate::bundle::BundleType;
+use crate::bundle::{Bundle, BundleType};
+use crate::cache::Entry;
 use crate::bundle::content::{Summary, registry_archive};
 use crate::bundle::read::{RESERVED, attachment};
 use crate::lifecycle::{ResourceType, Resources};
 use crate::record::{Record, Scope, Version};
-use crate::{Context, Error, Response, Result, Route, search};
-use nacre_node::jobs;
+use crate::{Context, Error, Response, Result, Route, document, search};
 use percent_encoding::utf8_percent_encode;
 use serde_json::{Value, json};
 
 const SCHEMA: &str = "https://schemas.agentskills.io/discovery/0.2.0/schema.json";
+/// The limit of the Agent Skills specification. Clients skip an entry with a longer description.
+const DESCRIPTION_CHARS_MAX: usize = 1_024;
 const RESULTS_DEFAULT: i64 = 10;
 const RESULTS_MAX: i64 = 100;
 
@@ -30,8 +32,10 @@ pub fn routes() -> Vec<Route> {
     ]
 }
 
+/// Earlier releases accepted some names that clients reject.
 fn exported(record: &Record) -> Option<&Version> {
-    record.resolve(None, None).filter(|_| record.scope == Scope::Public)
+    let is_valid = Skill::check_name(&record.name).is_ok();
+    record.resolve(None, None).filter(|_| record.scope == Scope::Public && is_valid)
 }
 
 async fn entries(cx: &Context, entry: fn(&str, &Version, Summary) -> Value) -> Result<Vec<Value>> {
@@ -39,7 +43,9 @@ async fn entries(cx: &Context, entry: fn(&str, &Version, Summary) -> Value) -> R
     let mut entries = Vec::new();
     for record in Resources::<Skill>::new(&cx).list().await? {
         if let Some(version) = exported(&record) {
-            entries.push(entry(&record.name, version, Summary::from_version(version)?));
+            let mut summary = Summary::from_version(version)?;
+            summary.description = document::shortened(&summary.description, DESCRIPTION_CHARS_MAX);
+            entries.push(entry(&record.name, version, summary));
         }
     }
     Ok(entries)
@@ -80,20 +86,29 @@ async fn file(cx: &Context) -> Result<Response> {
     let resources = Resources::<Skill>::new(&cx);
     let record = resources.get(name).await?;
     let version = exported(&record).ok_or_else(|| Skill::not_found(name))?;
-    let mut bundle = resources.content(&record, version).await?;
     let Some(path) = path else {
-        let archive = jobs::run("export", move || registry_archive(&bundle.decode()?)).await??;
-        let response = Response::bytes("application/zip", archive);
+        let pack = |bundle: Bundle| registry_archive(&bundle.decode()?).map(Entry::from_bytes);
+        let archive = resources.derived((&record, version), "archive", pack).await?;
+        let response = Response::bytes("application/zip", archive.encoded.clone());
         return Ok(response.header("content-disposition", &attachment(requested)));
     };
-    let file = bundle.files.remove(path).ok_or_else(missing)?;
+    if !Summary::from_version(version)?.files.iter().any(|file| file == path) {
+        return Err(missing());
+    }
+    let (purpose, own, error) = (format!("file {path}"), path.to_owned(), missing());
+    let extract = move |mut bundle: Bundle| {
+        let file = bundle.files.remove(&own).ok_or(error)?;
+        let is_binary = file.base64;
+        Ok(Entry::new(file.decode(&own)?.bytes, is_binary.into()))
+    };
+    let file = resources.derived((&record, version), &purpose, extract).await?;
     // Never a type that a browser would execute.
-    let content_type = match file.base64 {
+    let content_type = match file.tree == true {
         true => "application/octet-stream",
         false if path.ends_with(".md") => "text/markdown;charset=UTF-8",
         false => "text/plain;charset=UTF-8",
     };
-    Ok(Response::bytes(content_type, file.decode(path)?.bytes))
+    Ok(Response::bytes(content_type, file.encoded.clone()))
 }
 
 async fn search(cx: &Context) -> Result<Response> {

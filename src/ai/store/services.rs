@@ -1,7 +1,7 @@
 //! The registry's access to services: reading endpoints, and fixed addresses.
 
 use super::{Store, unexpected_answer};
-use crate::{Error, Result};
+use crate::{Error, Result, work};
 use nacre_proto::code::Code;
 use nacre_proto::naming::Instance as WireInstance;
 use nacre_proto::text::Pairs;
@@ -121,14 +121,15 @@ impl Store {
         let Answer::Instances { view, filter } = self.ask(call).await? else {
             return Err(unexpected_answer());
         };
-        let list: List = serde_json::from_slice(&view.body(&filter))
+        let _reservation = work::reserve(view.bytes() * work::COPIES)?;
+        let list: List = work::parse(&view.body(&filter))?
             .map_err(|error| Error::internal(format!("invalid instance list: {error}")))?;
         Ok(list.hosts)
     }
 
     fn replicated(&self, service: &Service) -> Result<Option<Arc<Entry>>> {
         let key = service.to_name().key_of_named()?;
-        Ok(self.backend.tables.services().get(&key))
+        Ok(self.tables.services().get(&key))
     }
 
     /// Whether a service is persistent and has this metadata key.

@@ -1,0 +1,75 @@
+//! Gives security schemes and requirements the members of both A2A 0.3 and 1.0.
+//!
+//! A scheme of 0.3 is a flat object with a `type`; one of 1.0 has a single member that is named
+//! after the type. Clients ignore the members of the other form.
+
+use crate::document::{self, fill, items, items_mut};
+use serde_json::{Map, Value, json};
+
+/// The `type` of each scheme in 0.3, and its member in 1.0.
+const SCHEMES: [(&str, &str); 5] = [
+    ("apiKey", "apiKeySecurityScheme"),
+    ("http", "httpAuthSecurityScheme"),
+    ("oauth2", "oauth2SecurityScheme"),
+    ("openIdConnect", "openIdConnectSecurityScheme"),
+    ("mutualTLS", "mtlsSecurityScheme"),
+];
+
+/// The OAuth flows, safest first. A scheme of 1.0 has only one.
+const FLOWS: [&str; 5] =
+    ["authorizationCode", "clientCredentials", "deviceCode", "implicit", "password"];
+
+pub fn complete(card: &mut Value) {
+    let schemes = card.get_mut("securitySchemes").and_then(Value::as_object_mut);
+    schemes.into_iter().flat_map(Map::values_mut).for_each(complete_scheme);
+    complete_requirements(card);
+    items_mut(card, "skills").iter_mut().for_each(complete_requirements);
+}
+
+fn rename(object: &mut Value, from: &str, to: &str) {
+    let value = document::remove(object, from);
+    fill(object, to, value);
+}
+
+fn complete_scheme(scheme: &mut Value) {
+    if let Some((kind, member)) = SCHEMES.into_iter().find(|(_, it)| scheme[it].is_object()) {
+        let mut old = scheme[member].clone();
+        rename(&mut old, "location", "in");
+        old["type"] = kind.into();
+        if let Value::Object(members) = old {
+            members.into_iter().for_each(|(name, value)| fill(scheme, &name, value));
+        }
+    } else if let Some((_, member)) = SCHEMES.into_iter().find(|(it, _)| scheme["type"] == *it) {
+        let mut new = scheme.clone();
+        document::remove(&mut new, "type");
+        rename(&mut new, "in", "location");
+        if let Some(flow) = FLOWS.into_iter().find(|flow| new["flows"][flow].is_object()) {
+            new["flows"] = document::pick(&new["flows"], &[flow]);
+        }
+        scheme[member] = new;
+    }
+    // 0.3 requires the scopes, which the JSON of 1.0 omits if there are none.
+    let flows = scheme.get_mut("flows").and_then(Value::as_object_mut);
+    flows.into_iter().flat_map(Map::values_mut).for_each(|flow| fill(flow, "scopes", json!({})));
+}
+
+/// The scopes of each scheme in a requirement of either form.
+fn scopes(requirement: &Value) -> impl Iterator<Item = (&String, &[Value])> {
+    let schemes = requirement["schemes"].as_object().or(requirement.as_object());
+    schemes.into_iter().flatten().map(|(name, it)| (name, items(it.get("list").unwrap_or(it))))
+}
+
+/// Completes the requirements of a card or a skill.
+fn complete_requirements(owner: &mut Value) {
+    let to_old = |requirement: &Value| -> Value { scopes(requirement).collect() };
+    let to_new = |requirement: &Value| {
+        let schemes = scopes(requirement).map(|(name, list)| (name, json!({"list": list})));
+        json!({"schemes": schemes.collect::<Value>()})
+    };
+    // Drafts of 1.0 had its form under the name of 0.3, which no client can read.
+    let given = owner["security"].as_array().or(owner["securityRequirements"].as_array());
+    let Some(given) = given else { return };
+    let (old, new) = (given.iter().map(to_old).collect(), given.iter().map(to_new).collect());
+    owner["security"] = old;
+    fill(owner, "securityRequirements", new);
+}

@@ -1,0 +1,40 @@
+//! Nacos' HTTP API sends every member of its models, with null for those that are not set. Clients
+//! such as nacos-mcp-router fail if one is absent.
+
+use crate::document::{self, items_mut};
+use serde_json::Value;
+
+/// Adds the members that an object lacks. `names` are separated by spaces.
+fn add(object: &mut Value, names: &str) {
+    if let Value::Object(members) = object {
+        names.split(' ').for_each(|name| _ = members.entry(name).or_insert(Value::Null));
+    }
+}
+
+/// Completes a `McpServerBasicInfo`.
+pub fn add_to_server(server: &mut Value) {
+    add(server, "protocol frontProtocol description repository packages icons websiteUrl");
+    add(server, "remoteServerConfig localServerConfig status capabilities");
+    add(&mut server["versionDetail"], "release_date");
+    let remote = &mut server["remoteServerConfig"];
+    // nacos-mcp-router cannot build a URL from a null path.
+    document::fill(remote, "exportPath", "".into());
+    add(remote, "serviceRef frontEndpointConfigList");
+    if let Some(reference) = remote.get_mut("serviceRef") {
+        add(reference, "namespaceId groupName serviceName transportProtocol");
+    }
+}
+
+/// Completes a `McpServerDetailInfo`, apart from its tools and resources.
+pub fn add_to_detail(server: &mut Value) {
+    add_to_server(server);
+    for name in ["backendEndpoints", "frontendEndpoints"] {
+        add(server, name);
+        items_mut(server, name).iter_mut().for_each(|it| add(it, "protocol path headers"));
+    }
+}
+
+/// Completes a `McpToolSpecification`.
+pub fn add_to_tools(tools: &mut Value) {
+    items_mut(tools, "tools").iter_mut().for_each(|it| add(it, "name description inputSchema"));
+}

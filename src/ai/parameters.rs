@@ -1,0 +1,77 @@
+//! The parameters of a request, as text. Handlers parse those that are JSON.
+
+use crate::{Error, Result, metrics, work};
+use nacre_transport::http1::form::{PARAMETERS_MAX, Part};
+use nacre_transport::http1::header::HeaderMap;
+use serde::Deserializer;
+use serde::de::{Error as _, MapAccess, Visitor};
+use serde_json::value::RawValue;
+use std::fmt;
+use std::sync::Arc;
+
+#[derive(Debug, Default)]
+pub struct Parameters {
+    /// The form of an HTTP request, or the members of a gRPC request.
+    pub values: Vec<(String, Arc<str>)>,
+    pub files: Vec<Part>,
+    pub headers: HeaderMap,
+}
+
+impl Parameters {
+    /// Splits a gRPC request into its members, without parsing their values.
+    pub fn from_json(body: &[u8]) -> Result<Self> {
+        let _reservation = work::reserve(2 * body.len())?;
+        let mut parser = serde_json::Deserializer::from_slice(body);
+        let values = parser.deserialize_map(Members).and_then(|it| parser.end().map(|()| it));
+        let values = values.map_err(|error| {
+            Error::invalid(format!("the request is not a valid JSON object: {}", reason(&error)))
+        })?;
+        Ok(Self { values, ..Self::default() })
+    }
+
+    /// A parameter that is present and not blank.
+    pub fn get(&self, name: &str) -> Option<&Arc<str>> {
+        let (_, value) = self.values.iter().find(|(key, _)| key == name)?;
+        (!value.trim().is_empty()).then_some(value)
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.values.iter().map(|(_, value)| value.len()).sum()
+    }
+}
+
+/// The start of a parser's error, which may quote a value of any length.
+pub fn reason(error: &serde_json::Error) -> String {
+    error.to_string().chars().take(256).collect()
+}
+
+struct Members;
+
+impl<'de> Visitor<'de> for Members {
+    type Value = Vec<(String, Arc<str>)>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        let mut values = Vec::new();
+        while let Some((name, value)) = map.next_entry::<String, &RawValue>()? {
+            if values.len() == PARAMETERS_MAX {
+                metrics::limit_reached("members");
+                return Err(A::Error::custom(format!("more than {PARAMETERS_MAX} members")));
+            }
+            let value = match value.get() {
+                "null" => "".into(),
+                json if json.starts_with('"') => {
+                    serde_json::from_str::<String>(json).map_err(A::Error::custom)?.into()
+                }
+                json => json.into(),
+            };
+            values.push((name, value));
+        }
+        // Of repeated members the last counts, as in Jackson.
+        values.reverse();
+        Ok(values)
+    }
+}

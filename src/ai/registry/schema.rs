@@ -1,0 +1,138 @@
+//! Makes a `server.json` valid by the published schema. Nacos' format is more lenient, and a client
+//! that validates rejects a whole page for one invalid entry.
+
+use crate::document::{self, fill, items_mut, text};
+use serde_json::{Value, json};
+use url::Url;
+
+const SCHEMA: &str = "https://static.modelcontextprotocol.io/schemas/2025-12-11/server.schema.json";
+
+/// Characters of a description or a title.
+const TEXT_CHARS_MAX: usize = 100;
+
+/// The namespace of the servers whose names have none.
+pub const LOCAL_PREFIX: &str = "local/";
+
+/// Members of the schema's drafts, and their current names.
+const RENAMED: [(&str, &str); 16] = [
+    ("registry_name", "registryType"),
+    ("registry_type", "registryType"),
+    ("registry_base_url", "registryBaseUrl"),
+    ("file_sha256", "fileSha256"),
+    ("runtime_hint", "runtimeHint"),
+    ("runtime_arguments", "runtimeArguments"),
+    ("package_arguments", "packageArguments"),
+    ("environment_variables", "environmentVariables"),
+    ("is_required", "isRequired"),
+    ("is_repeated", "isRepeated"),
+    ("is_secret", "isSecret"),
+    ("value_hint", "valueHint"),
+    ("transport_type", "type"),
+    ("version_detail", "versionDetail"),
+    ("website_url", "websiteUrl"),
+    ("mime_type", "mimeType"),
+];
+
+/// Gives the members of the schema's drafts their current names, and removes null members.
+pub fn rename_old_members(value: &mut Value) {
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(rename_old_members),
+        Value::Object(members) => {
+            members.retain(|_, member| !member.is_null());
+            for (old, new) in RENAMED {
+                if let Some(member) = members.remove(old) {
+                    // Either spelling marks a secret.
+                    let current = members.entry(new).or_insert(member.clone());
+                    if member == true {
+                        *current = member;
+                    }
+                }
+            }
+            for (name, member) in members {
+                match (name.as_str(), member) {
+                    ("_meta", _) => {}
+                    ("variables", Value::Object(variables)) => {
+                        variables.values_mut().for_each(rename_old_members);
+                    }
+                    (_, member) => rename_old_members(member),
+                }
+            }
+        }
+        _ => {}
+    }
+}
+
+/// Adds required members, and removes the optional parts that are invalid.
+pub fn conform(server: &mut Value) {
+    fill(server, "$schema", SCHEMA.into());
+    fill(server, "description", server["name"].clone());
+    let url = |value: &Value| Url::parse(value.as_str()?).ok();
+    keep_if(server, "title", |title| text(title).is_some());
+    keep_if(server, "websiteUrl", |website| url(website).is_some());
+    keep_if(server, "repository", |repository| url(&repository["url"]).is_some());
+    if let Some(repository) = server.get_mut("repository") {
+        let host = url(&repository["url"]).and_then(|url| url.host_str().map(str::to_owned));
+        fill(repository, "source", host.unwrap_or_default().trim_end_matches(".com").into());
+    }
+    retain(server, "icons", |icon| url(&icon["src"]).is_some());
+    items_mut(server, "packages").iter_mut().for_each(conform_package);
+    let is_complete = |it: &Value| text(&it["registryType"]).and(text(&it["identifier"])).is_some();
+    retain(server, "packages", is_complete);
+    items_mut(server, "remotes").iter_mut().for_each(|remote| retain(remote, "headers", has_name));
+}
+
+fn conform_package(package: &mut Value) {
+    let name = document::remove(package, "name");
+    fill(package, "identifier", name);
+    keep_if(package, "version", |version| text(version).is_some_and(|it| it != "latest"));
+    keep_if(package, "registryBaseUrl", |url| text(url).is_some());
+    keep_if(package, "fileSha256", |digest| text(digest).is_some());
+    keep_if(package, "transport", |transport| text(&transport["type"]).is_some());
+    fill(package, "transport", json!({"type": "stdio"}));
+    retain(package, "environmentVariables", has_name);
+    for list in ["runtimeArguments", "packageArguments"] {
+        for argument in items_mut(package, list) {
+            keep_if(argument, "type", |kind| kind == "positional" || kind == "named");
+            let kind = if has_name(argument) { "named" } else { "positional" };
+            fill(argument, "type", kind.into());
+            // The value of a secret has been removed.
+            if argument["type"] == "positional" && argument["value"].is_null() {
+                fill(argument, "valueHint", "value".into());
+            }
+        }
+    }
+}
+
+fn has_name(input: &Value) -> bool {
+    text(&input["name"]).is_some()
+}
+
+fn keep_if(object: &mut Value, name: &str, is_valid: impl Fn(&Value) -> bool) {
+    if !is_valid(&object[name]) {
+        document::remove(object, name);
+    }
+}
+
+fn retain(object: &mut Value, name: &str, is_valid: impl Fn(&Value) -> bool) {
+    if let Some(Value::Array(items)) = object.get_mut(name) {
+        items.retain(is_valid);
+    }
+}
+
+/// A name in the form `namespace/name`, which the schema requires.
+pub fn qualified(name: &str) -> String {
+    let is_valid = name.split_once('/').is_some_and(|(namespace, rest)| {
+        !namespace.is_empty() && !namespace.contains('_') && !rest.is_empty() && !rest.contains('/')
+    });
+    if is_valid { name.to_owned() } else { format!("{LOCAL_PREFIX}{}", name.replace('/', "--")) }
+}
+
+/// Applies the rules that change valid data of Nacos: the form of the name, and the lengths.
+pub fn restrict(server: &mut Value) {
+    server["name"] = qualified(server["name"].as_str().unwrap_or_default()).into();
+    for name in ["description", "title"] {
+        if let Some(Value::String(text)) = server.get_mut(name) {
+            *text = document::shortened(text, TEXT_CHARS_MAX);
+        }
+    }
+}

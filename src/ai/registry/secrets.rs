@@ -1,0 +1,76 @@
+//! Removes secret values from a `server.json`.
+
+use serde_json::Value;
+
+/// Words that may precede a placeholder in a header.
+const SCHEMES: [&str; 7] = ["bearer", "basic", "token", "key", "apikey", "api-key", "bot"];
+
+/// Removes the values of inputs that are marked as secret, except templates that contain none.
+pub fn remove(server: &mut Value) {
+    visit(server, false);
+}
+
+/// The variables of a secret input are part of its value, and so `is_secret` too.
+fn visit(value: &mut Value, is_secret: bool) {
+    let is_secret = is_secret || value["isSecret"] == true || value["isSecret"] == "true";
+    let is_secret = is_secret || value["is_secret"] == true;
+    let keeps_value = value["value"].as_str().is_some_and(|it| is_template(it, &value["variables"]));
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(|item| visit(item, false)),
+        Value::Object(members) => {
+            members.retain(|name, _| match name.as_str() {
+                "value" => !is_secret || keeps_value,
+                name => !is_secret || !(name == "choices" || name.starts_with("default")),
+            });
+            for (name, member) in members {
+                match (name.as_str(), member) {
+                    ("variables", Value::Object(variables)) => {
+                        variables.values_mut().for_each(|it| visit(it, is_secret));
+                    }
+                    (_, member) => visit(member, false),
+                }
+            }
+        }
+        _ => {}
+    }
+}
+
+/// Whether a value consists only of placeholders, separators, and at its start an authentication
+/// scheme or `NAME=`. Any other text may be a secret.
+fn is_template(value: &str, variables: &Value) -> bool {
+    let is_word = |text: &str, is_letter: fn(&u8) -> bool| {
+        !text.is_empty() && text.bytes().all(|byte| is_letter(&byte) || byte == b'_')
+    };
+    let is_upper = |text: &str| is_word(text, u8::is_ascii_uppercase);
+    // Public servers often leave a placeholder undeclared.
+    let is_placeholder = |name: &str| {
+        variables.get(name).is_some() || is_upper(name) || is_word(name, u8::is_ascii_lowercase)
+    };
+    let Some((start, rest)) = value.split_once('{') else { return false };
+    let has_plain_start = start.is_empty()
+        || SCHEMES.iter().any(|scheme| start.trim_end().eq_ignore_ascii_case(scheme))
+        || start.strip_suffix('=').is_some_and(is_upper);
+    let is_plain = |part: &str| {
+        part.split_once('}').is_some_and(|(name, after)| {
+            is_placeholder(name) && after.len() <= 3 && after.bytes().all(|it| b" :/@".contains(&it))
+        })
+    };
+    has_plain_start && rest.split('{').all(is_plain)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn only_a_value_without_literal_text_is_a_template() {
+        let variables = json!({"user-1": {}});
+        for value in ["{user-1}", "Bearer {api_key}", "GITHUB_TOKEN={token}", "{user-1}:{PASS}"] {
+            assert!(is_template(value, &variables), "{value}");
+        }
+        for value in ["x", "Bearer x", "x{user-1}", "{user-1}:x", "{0f8f-ad}", "{\"a\":1}", "{a"] {
+            assert!(!is_template(value, &variables), "{value}");
+        }
+    }
+}

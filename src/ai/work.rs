@@ -1,0 +1,167 @@
+//! Bounds the memory and the time that large documents take.
+//!
+//! A tree of small elements needs up to a hundred times the size of its JSON, so memory is
+//! reserved for the parsed form. Long computations are jobs, so that other requests continue.
+
+use crate::{Error, Result, cache, metrics};
+use nacre_node::jobs::{self, JobError, Tenant};
+use nacre_runtime::executor::within;
+use nacre_runtime::heap::{self, Reservation};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::io::{self, Write};
+use std::rc::{Rc, Weak};
+use std::time::Duration;
+use tokio::sync::Mutex;
+
+/// Larger documents are processed in a job.
+pub const INLINE_BYTES_MAX: usize = 32 << 10;
+
+/// Trees that may exist at a time: the parsed one, and those built from it.
+pub const COPIES: usize = 3;
+
+/// Memory of a parsed object, array, element and member, apart from the bytes of its strings.
+const OBJECT_BYTES: usize = 656;
+const ARRAY_BYTES: usize = 128;
+const ELEMENT_BYTES: usize = 80;
+const MEMBER_BYTES: usize = 48;
+
+/// Time that a job waits for the earlier ones of its tenant.
+const TURN_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// A lock for each key that is in use on this thread.
+#[derive(Default)]
+pub struct Locks<T>(RefCell<HashMap<String, Weak<Mutex<T>>>>);
+
+impl<T: Default> Locks<T> {
+    pub fn get(&self, key: &str) -> Rc<Mutex<T>> {
+        let mut locks = self.0.borrow_mut();
+        locks.get(key).and_then(Weak::upgrade).unwrap_or_else(|| {
+            locks.retain(|_, lock| lock.strong_count() > 0);
+            let lock = Rc::default();
+            locks.insert(key.to_owned(), Rc::downgrade(&lock));
+            lock
+        })
+    }
+}
+
+thread_local! {
+    static TURNS: Locks<()> = Locks::default();
+}
+
+/// Runs a job. A tenant's jobs wait here, so that a burst of its replicas cannot fill the queue.
+pub async fn job<R: Send + 'static>(work: impl FnOnce() -> R + Send + 'static) -> Result<R> {
+    let turn = TURNS.with(|turns| turns.get(&format!("{:?}", Tenant::current())));
+    let _turn = within(TURN_TIMEOUT, turn.lock()).await.ok_or_else(|| {
+        metrics::limit_reached("job_wait");
+        JobError::WaitTimeout
+    })?;
+    Ok(jobs::run("ai", work).await?)
+}
+
+/// Runs `work` in a job if it is large, and directly otherwise.
+pub async fn compute<R: Send + 'static>(
+    is_large: bool,
+    work: impl FnOnce() -> R + Send + 'static,
+) -> Result<R> {
+    if is_large { job(work).await } else { Ok(work()) }
+}
+
+/// Reserves memory, or fails with 503.
+pub fn reserve(bytes: usize) -> Result<Reservation> {
+    let retry = || cache::clear().then(|| heap::reserve(bytes))?;
+    heap::reserve(bytes).or_else(retry).ok_or_else(|| {
+        metrics::limit_reached("memory");
+        Error::busy("not enough memory for this AI registry request; retry later")
+    })
+}
+
+/// Fails once the memory is exhausted. For loops that collect many small items.
+pub fn check_memory() -> Result<()> {
+    reserve(heap::UNCHECKED_BYTES + 1).map(drop)
+}
+
+/// An upper bound of the memory of the tree that is parsed from `json`.
+pub fn tree_bytes(json: &[u8]) -> usize {
+    let (mut bytes, mut at) = (json.len(), 0);
+    while at < json.len() {
+        at += 1;
+        bytes += match json[at - 1] {
+            b'{' => OBJECT_BYTES,
+            b'[' => ARRAY_BYTES,
+            b',' => ELEMENT_BYTES,
+            b':' => MEMBER_BYTES,
+            b'"' => {
+                at = string_end(json, at);
+                0
+            }
+            _ => 0,
+        };
+    }
+    bytes
+}
+
+/// The position after the string that contains `at`.
+fn string_end(json: &[u8], mut at: usize) -> usize {
+    while let Some(found) = json.get(at..).and_then(|rest| memchr::memchr2(b'"', b'\\', rest)) {
+        at += found + 1;
+        if json[at - 1] == b'"' {
+            return at;
+        }
+        at += 1;
+    }
+    json.len()
+}
+
+/// Parses JSON if there is memory for [`COPIES`] of its tree. The inner error is the parser's.
+pub fn parse<T: DeserializeOwned>(json: &[u8]) -> Result<serde_json::Result<T>> {
+    let _reservation = reserve(tree_bytes(json).saturating_mul(COPIES))?;
+    Ok(serde_json::from_slice(json))
+}
+
+/// Encodes JSON between `before` and `after`, if there is memory for it.
+pub fn encode(before: &[u8], value: &impl Serialize, after: &[u8]) -> Result<Vec<u8>> {
+    let mut buffer = Buffer(before.to_vec(), None);
+    let written = serde_json::to_writer(&mut buffer, value).map_err(io::Error::from);
+    match (written.and_then(|()| buffer.write_all(after)), buffer) {
+        (Ok(()), Buffer(json, _)) => Ok(json),
+        (Err(_), Buffer(_, Some(error))) => Err(error),
+        (Err(error), _) => Err(Error::internal(format!("failed to encode JSON: {error}"))),
+    }
+}
+
+/// A buffer that grows only within the memory budget, and the reason why it could not.
+struct Buffer(Vec<u8>, Option<Error>);
+
+impl Write for Buffer {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let length = self.0.len() + bytes.len();
+        if length > self.0.capacity()
+            && let Err(error) = reserve(2 * length)
+        {
+            self.1 = Some(error);
+            return Err(io::ErrorKind::OutOfMemory.into());
+        }
+        self.0.extend_from_slice(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_structure_outside_strings_counts() {
+        let json = br#"[{"a{":"\\"},"\"[,"]"#;
+        let structure = ARRAY_BYTES + OBJECT_BYTES + MEMBER_BYTES + ELEMENT_BYTES;
+        assert_eq!(tree_bytes(json), json.len() + structure);
+        assert_eq!(tree_bytes(br#""{\"#), 3);
+    }
+}

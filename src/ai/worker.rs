@@ -1,0 +1,117 @@
+//! Runs handlers on the node's `ai` thread, so that none of them can stall a core.
+//!
+//! The request's task stays on its core, where it executes the handler's calls of the shard. They
+//! are therefore audited like those of any other request, and dropping that task cancels the handler.
+
+use crate::{Error, Result, cache};
+use futures_util::future::{Either, LocalBoxFuture, select};
+use futures_util::{StreamExt, stream};
+use nacre_api::http_api::extension::Backend;
+use nacre_auth::ext_authz::Via;
+use nacre_auth::token::Claims;
+use nacre_node::jobs::Tenant;
+use nacre_node::reactor::payload_calls::Connection;
+use nacre_runtime::executor;
+use nacre_shards::auth::{Action, Denial, Resource};
+use std::net::IpAddr;
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::OnceLock;
+use tokio::sync::{mpsc, oneshot};
+
+/// Capacity of the queues between the threads. A sender waits while one is full.
+const QUEUED_MAX: usize = 64;
+
+type Start = Box<dyn FnOnce() + Send>;
+type CoreCall = Box<dyn FnOnce(Rc<Session>) -> LocalBoxFuture<'static, ()> + Send>;
+
+static THREAD: OnceLock<mpsc::Sender<Start>> = OnceLock::new();
+
+/// The part of a request that stays on its core.
+#[derive(Debug)]
+pub struct Session {
+    pub backend: Backend,
+    pub claims: Option<Rc<Claims>>,
+    pub source: IpAddr,
+    /// `None` for HTTP.
+    pub connection: Option<Connection>,
+}
+
+impl Session {
+    /// Queries the policy service, if there is one.
+    pub async fn consult(&self, action: Action, resource: &Resource<'_>) -> Result<(), Denial> {
+        let via = if self.connection.is_some() { Via::Grpc } else { Via::Http };
+        let authenticator = &self.backend.authenticator;
+        authenticator.consult(self.claims.as_deref(), (action, resource), (self.source, via)).await
+    }
+}
+
+/// A handler's access to the core of its request.
+#[derive(Debug)]
+pub struct Core(mpsc::Sender<CoreCall>);
+
+impl Core {
+    /// Runs `call` on the core. It must be short.
+    pub async fn call<F: Future<Output: Send + 'static> + 'static>(
+        &self,
+        call: impl FnOnce(Rc<Session>) -> F + Send + 'static,
+    ) -> Result<F::Output> {
+        let (respond, response) = oneshot::channel();
+        let call: CoreCall =
+            Box::new(move |session| Box::pin(async move { _ = respond.send(call(session).await) }));
+        self.0.send(call).await.map_err(|_| cancelled())?;
+        response.await.map_err(|_| cancelled())
+    }
+}
+
+fn cancelled() -> Error {
+    Error::busy("the request was cancelled")
+}
+
+/// Runs a handler on the thread, and its calls on this core.
+pub async fn run<T: Send + 'static>(
+    session: Session,
+    handler: Box<dyn FnOnce(Core) -> LocalBoxFuture<'static, Result<T>> + Send>,
+) -> Result<T> {
+    let (calls, mut received) = mpsc::channel(QUEUED_MAX);
+    let ((respond, response), tenant) = (oneshot::channel(), Tenant::current());
+    let start = move || {
+        let task = async move {
+            let mut handler = handler(Core(calls.clone()));
+            let (scoped, closed) = (tenant.scope(std::pin::Pin::new(&mut handler)), calls.closed());
+            if let Either::Left((output, _)) = select(pin!(scoped), pin!(closed)).await {
+                _ = respond.send(output);
+            }
+        };
+        executor::spawn(task).detach();
+    };
+    thread().await?.send(Box::new(start)).await.map_err(|_| cancelled())?;
+    let session = Rc::new(session);
+    // The stream ends with the handler's task.
+    let calls = stream::poll_fn(|context| received.poll_recv(context));
+    calls.for_each_concurrent(None, |call| call(Rc::clone(&session))).await;
+    response.await.map_err(|_| cancelled())?
+}
+
+/// The queue of the thread, which the first request starts.
+async fn thread() -> Result<&'static mpsc::Sender<Start>> {
+    if let Some(thread) = THREAD.get() {
+        return Ok(thread);
+    }
+    let ((starts, mut received), (confirm, confirmed)) =
+        (mpsc::channel::<Start>(QUEUED_MAX), oneshot::channel());
+    let serve = move || async move {
+        let _expiry = executor::spawn(cache::expire());
+        _ = confirm.send(());
+        while let Some(start) = received.recv().await {
+            start();
+        }
+    };
+    // A thread that a core starts would inherit its CPU.
+    let spawn = move || executor::spawn_thread("ai", None, serve).is_ok();
+    if !executor::run_blocking(spawn).await || confirmed.await.is_err() {
+        return Err(Error::busy("cannot start the AI registry's thread: no memory or descriptors"));
+    }
+    // If another request was faster, this thread ends with its queue.
+    Ok(THREAD.get_or_init(|| starts))
+}
