@@ -2,6 +2,7 @@
 //! tests/tools; see README.md beside this file.
 
 // Tests may wait and read the time; code on a core may not.
+mod ai;
 mod alerts;
 mod console;
 mod consul;

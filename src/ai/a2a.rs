@@ -20,7 +20,12 @@ pub fn rpcs() -> Vec<Rpc> {
     const NAME: &str = "agentName";
     const ENDPOINT: &str = "AgentEndpointResponse";
     vec![
-        Rpc::query(["QueryAgentCardRequest", "QueryAgentCardResponse"], NAME, "agentCardDetailInfo", query_rpc),
+        Rpc::query(
+            ["QueryAgentCardRequest", "QueryAgentCardResponse"],
+            NAME,
+            "agentCardDetailInfo",
+            query_rpc,
+        ),
         Rpc::new("ReleaseAgentCardRequest", "ReleaseAgentCardResponse", Write, NAME, release),
         Rpc::new("AgentEndpointRequest", ENDPOINT, Write, NAME, endpoints::single).ephemeral(),
         Rpc::new("BatchAgentEndpointRequest", ENDPOINT, Write, NAME, endpoints::batch).ephemeral(),
@@ -163,7 +168,8 @@ async fn add_version(
 /// Every replica of an agent releases its card when it starts, so a version that exists is no
 /// error.
 async fn release(cx: &Context) -> Result<Value> {
-    let content = Content::from_request(cx, registration(cx)?.unwrap_or(Registration::Service)).await?;
+    let content =
+        Content::from_request(cx, registration(cx)?.unwrap_or(Registration::Service)).await?;
     let (name, version) = (content.name().to_owned(), content.version().to_owned());
     let as_latest = cx.flag("setAsLatest")?.unwrap_or(false);
     match add_version(cx, content, as_latest, |_| Ok(())).await {

@@ -253,9 +253,8 @@ impl Context {
     /// Rejects a caller who can write nothing in the namespace. For a request that names its
     /// resource only inside a document, before that is parsed.
     pub fn authorize_any_write(&self) -> Result<()> {
-        let may_write = |user| {
-            self.store().identities().granted(user).acts_in(Action::Write, &self.namespace)
-        };
+        let may_write =
+            |user| self.store().identities().granted(user).acts_in(Action::Write, &self.namespace);
         if self.subject().is_none_or(may_write) { Ok(()) } else { Err(Denial::Forbidden.into()) }
     }
 

@@ -139,7 +139,8 @@ async fn handle(backend: Backend, request: Request) -> Result<Json> {
         audited.set_authorization(&user, &resource, denial);
         audited
     });
-    let caller = claims.as_ref().map_or(Caller::Unauthenticated, |it| Caller::User(it.user.clone()));
+    let caller =
+        claims.as_ref().map_or(Caller::Unauthenticated, |it| Caller::User(it.user.clone()));
     let (action, is_durable) = (rpc.action, rpc.is_durable);
     let handler = pin!(async {
         denial.map_or(Ok(()), Err)?;

@@ -175,7 +175,12 @@ enum Unset {
 }
 
 /// Nacos' `McpServerDetailInfo`, with the current endpoints.
-async fn detail(cx: &Context, record: &Record, version: &Version, unset: Unset) -> Result<Document> {
+async fn detail(
+    cx: &Context,
+    record: &Record,
+    version: &Version,
+    unset: Unset,
+) -> Result<Document> {
     let encode = move |content: Content| {
         let mut members = json!({});
         for (name, part) in [("toolSpec", content.tools), ("resourceSpec", content.resources)] {

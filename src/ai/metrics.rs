@@ -35,6 +35,7 @@ struct Metrics {
     limits: Vec<Tally>,
     unreadable: Tally,
     cache_misses: Tally,
+    scans: Tally,
 }
 
 static METRICS: LazyLock<Arc<Metrics>> = LazyLock::new(|| {
@@ -46,12 +47,13 @@ static METRICS: LazyLock<Arc<Metrics>> = LazyLock::new(|| {
         limits: LIMITS.iter().map(limit).collect(),
         unreadable: Tally::new("nacre_ai_unreadable", unreadable, []),
         cache_misses: Tally::new("nacre_ai_cache_misses", cache_misses, []),
+        scans: Tally::new("nacre_ai_scans", "Scans of a namespace's MCP versions files", []),
     })
 });
 
 impl Tallied for Metrics {
     fn tallies(&self) -> Vec<&Tally> {
-        self.limits.iter().chain([&self.unreadable, &self.cache_misses]).collect()
+        self.limits.iter().chain([&self.unreadable, &self.cache_misses, &self.scans]).collect()
     }
 }
 
@@ -68,6 +70,10 @@ pub(crate) fn limit_reached(limit: &'static str) {
 
 pub(crate) fn cache_missed() {
     METRICS.cache_misses.inc();
+}
+
+pub(crate) fn scanned() {
+    METRICS.scans.inc();
 }
 
 pub(crate) fn unreadable() {

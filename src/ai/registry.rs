@@ -58,7 +58,12 @@ fn is_served(record: &Record) -> bool {
 }
 
 /// `None` for a version with the status `deleted`, unless the request includes those.
-async fn entry(cx: &Context, api: Api, record: &Record, version: &Version) -> Result<Option<Value>> {
+async fn entry(
+    cx: &Context,
+    api: Api,
+    record: &Record,
+    version: &Version,
+) -> Result<Option<Value>> {
     let cx = &cx.in_namespace(&record.namespace);
     work::check_memory()?;
     let content = mcp::outline(cx, record, version).await?;

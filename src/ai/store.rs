@@ -320,7 +320,8 @@ impl Store {
 
     /// Sends a call to the shard of the request's core.
     pub async fn ask(&self, call: Call) -> Result<Answer> {
-        let ask = |session: Rc<Session>| async move { session.backend.shard_client.ask(call).await };
+        let ask =
+            |session: Rc<Session>| async move { session.backend.shard_client.ask(call).await };
         match self.core.call(ask).await? {
             Answer::Refused(refused) => Err(refused.into()),
             answer => Ok(answer),

@@ -183,8 +183,10 @@ fn servers_are_imported_from_the_configured_registry() {
     assert_eq!(statuses(("overwriteExisting", "true")), json!(["SUCCESS", "SUCCESS", "SKIPPED"]));
 
     let get = |name| admin.get("/v3/admin/ai/mcp", &[("mcpName", name)]).data();
-    assert_eq!(get("copied/local")["packages"], local["packages"]);
-    let backend = json!([{"address": "127.0.0.1", "port": 81, "path": "/mcp", "protocol": "http"}]);
+    let mut packages = local["packages"].clone();
+    packages[0]["transport"] = json!({"type": "stdio"});
+    assert_eq!(get("copied/local")["packages"], packages);
+    let backend = json!([{"address": "127.0.0.1", "port": 81, "path": "/mcp", "protocol": "http", "headers": null}]);
     until("the address is listed", || get("copied/remote")["backendEndpoints"] == backend);
 
     local["description"] = "changed".into();

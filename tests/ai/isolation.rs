@@ -168,3 +168,39 @@ fn a_write_of_the_registry_ends_the_gray_releases_of_its_projections() {
     prompt.send("DELETE", "", &[]).data();
     assert_eq!(read().status, 404);
 }
+
+#[test]
+fn a_fuzzy_watch_does_not_name_the_private_prompts_of_others() {
+    let (fixture, namespace) = (shared(), ("namespaceId", "watched"));
+    let (admin, watcher) = (fixture.admin(0), fixture.user(0, "watcher", &[("watched:*:*", "r")]));
+    let publish = |key, scope| {
+        let fields = [namespace, ("promptKey", key), ("template", "t"), ("scope", scope)];
+        admin.post("/v3/admin/ai/prompt/draft", &fields).data();
+        admin.put("/v3/admin/ai/prompt/scope", &fields).data();
+        admin.post("/v3/admin/ai/prompt/submit", &fields).data();
+    };
+    let delete = |key| admin.delete("/v3/admin/ai/prompt", &[namespace, ("promptKey", key)]).data();
+    publish("hidden-1", "PRIVATE");
+    publish("open-1", "PUBLIC");
+    let grpc = watcher.grpc();
+    let watch = serde_json::json!({
+        "groupKeyPattern": "watched>>nacos-ai-prompt>>*", "receivedGroupKeys": [],
+        "watchType": "WATCH", "initializing": true,
+    });
+    assert_eq!(grpc.call("ConfigFuzzyWatchRequest", watch)["resultCode"], 200);
+    let receive = |name: &str, change: &str| loop {
+        let push = grpc.client.next_push(WAIT).expect("a push");
+        let text = String::from_utf8_lossy(&push.body).into_owned();
+        assert!(!text.contains("hidden"), "{text}");
+        if text.contains(name) && text.contains(change) {
+            break;
+        }
+    };
+    receive("open-1", "ADD_CONFIG");
+    publish("hidden-2", "PRIVATE");
+    delete("hidden-1");
+    delete("open-1");
+    receive("open-1", "DELETE_CONFIG");
+    publish("open-2", "PUBLIC");
+    receive("open-2", "CONFIG_CHANGED");
+}

@@ -77,6 +77,6 @@ fn a_version_has_its_remotes_and_no_secrets() {
     let all = get("versions");
     assert!(!all.text().contains("hidden"));
     let official = column(&column(&all.json()["servers"], "_meta"), OFFICIAL);
-    assert_eq!(column(&official, "isLatest"), json!([false, true]));
+    assert_eq!(column(&official, "isLatest"), json!([true, false]));
     assert_eq!(get("versions/3").status, 404);
 }

@@ -437,3 +437,40 @@ fn the_import_is_complete_once_the_reported_versions_are_published() {
     let (text, exit) = import_from(&old, &new);
     assert!(exit == 0 && !text.contains("AI resources"), "{text}");
 }
+
+#[test]
+fn the_bridge_keeps_the_endpoints_of_a_private_server_off_nacos() {
+    let (old, new) = (Server::start(), Server::start());
+    let nacos = process::Address::as_2_x(&old);
+    let name = ("mcpName", "weather");
+    let set_scope = |scope| put(&new, &ai("mcp/scope"), &[name, ("scope", scope)]);
+    let roll_back = || {
+        let flags = ["--mode", "to-old", "--conflict", "overwrite", "--once", "--state"];
+        output(process::command(&nacos.text(), &new, &flags).arg(new.home().join("bridge")))
+    };
+    let count = |server, service| {
+        let service = [("groupName", "mcp-endpoints"), ("serviceName", service)];
+        data(server, "/v3/client/ns/instance/list", &service).as_array().map_or(0, Vec::len)
+    };
+    let server = |version| json!({"name": name.1, "protocol": "mcp-sse", "version": version});
+    let address = json!({"type": "DIRECT", "data": {"address": "127.0.0.1", "port": 81}});
+    let [first, second, address] = [server("1"), server("2"), address].map(|it| it.to_string());
+    post(&new, &ai("mcp"), &[("serverSpecification", &first), ("endpointSpecification", &address)]);
+    until("the address is listed", || count(&new, "weather::1") == 1);
+    for (scope, expected_exit, copies) in [("PRIVATE", 1, 0), ("PUBLIC", 0, 1), ("PRIVATE", 1, 0)] {
+        set_scope(scope);
+        let (text, exit) = roll_back();
+        assert_eq!(exit, expected_exit, "{scope}: {text}");
+        until("the old server has it only while public", || count(&old, "weather::1") == copies);
+    }
+
+    post(&new, "/v3/client/ai/mcp", &[name, ("serverSpecification", &second)]);
+    let endpoint = [name, ("address", "127.0.0.1"), ("port", "82")];
+    post_with(&new, "/v3/client/ai/mcp/endpoints", &endpoint, &[("X-Nacos-Client-Id", "x")]);
+    set_scope("PUBLIC");
+    let _bridge = process::Bridge::start(&nacos.text(), &new);
+    until("the endpoint is mirrored", || count(&old, "weather::2") == 1);
+    set_scope("PRIVATE");
+    until("the mirror is removed", || count(&old, "weather::2") == 0);
+    assert_eq!([count(&new, "weather::1"), count(&new, "weather::2")], [1, 1]);
+}

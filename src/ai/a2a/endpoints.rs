@@ -60,7 +60,8 @@ fn instance(endpoint: &Value) -> Result<Instance> {
 
 /// Replaces or removes this connection's endpoints of one version.
 pub async fn single(cx: &Context) -> Result<Value> {
-    let endpoint = ENDPOINT.read(cx, "endpoint").await?.ok_or_else(|| Error::missing("endpoint"))?;
+    let endpoint =
+        ENDPOINT.read(cx, "endpoint").await?.ok_or_else(|| Error::missing("endpoint"))?;
     let (service, kind) = (service_of(cx, &endpoint)?, cx.required("type")?);
     match kind {
         "registerEndpoint" => cx.register_endpoints(&service, vec![instance(&endpoint)?]).await?,

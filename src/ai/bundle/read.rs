@@ -76,7 +76,8 @@ pub async fn zip<T: BundleType>(
 ) -> Result<Response> {
     let prefix = format!("{}/", record.name);
     let pack = move |bundle: Bundle| {
-        content::pack(&prefix, &bundle.decode()?, CompressionMethod::Deflated).map(Entry::from_bytes)
+        content::pack(&prefix, &bundle.decode()?, CompressionMethod::Deflated)
+            .map(Entry::from_bytes)
     };
     let archive = Resources::<T>::new(cx).derived((record, version), "zip", pack).await?;
     let response = Response::bytes("application/zip", archive.encoded.clone());

@@ -130,8 +130,7 @@ struct Failure {
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
-        let code =
-            if error.reason == Reason::Forbidden { NO_PERMISSION } else { "UPLOAD_FAILED" };
+        let code = if error.reason == Reason::Forbidden { NO_PERMISSION } else { "UPLOAD_FAILED" };
         Self { code, message: error.message }
     }
 }
@@ -225,9 +224,7 @@ async fn precheck_package<T: BundleType>(cx: &Context, package: &Package) -> Res
     let record = match Resources::<T>::new(cx).find_for_write(name).await {
         Err(error) if error.reason == Reason::Forbidden => {
             let reason = error.message;
-            return Ok(
-                json!({"skillName": name, "precheckCode": NO_PERMISSION, "reason": reason}),
-            );
+            return Ok(json!({"skillName": name, "precheckCode": NO_PERMISSION, "reason": reason}));
         }
         record => record?,
     };

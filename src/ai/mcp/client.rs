@@ -2,7 +2,9 @@
 
 use super::spec::Specification;
 use super::write::{self, Mode};
-use super::{Mcp, Unset, detail, endpoints, id, nulls, outline, published_summary, version_not_found};
+use super::{
+    Mcp, Unset, detail, endpoints, id, nulls, outline, published_summary, version_not_found,
+};
 use crate::Action::Write;
 use crate::Verb::{Get, Post};
 use crate::document::{self, items};
@@ -17,7 +19,12 @@ const FILTER_VALUES_MAX: usize = 32;
 
 pub fn rpcs() -> Vec<Rpc> {
     vec![
-        Rpc::query(["QueryMcpServerRequest", "QueryMcpServerResponse"], "mcpName", "mcpServerDetailInfo", query_rpc),
+        Rpc::query(
+            ["QueryMcpServerRequest", "QueryMcpServerResponse"],
+            "mcpName",
+            "mcpServerDetailInfo",
+            query_rpc,
+        ),
         Rpc::new(
             "ReleaseMcpServerRequest",
             "ReleaseMcpServerResponse",

@@ -97,6 +97,7 @@ fn scan_key(namespace: &str) -> String {
 
 /// Reads the ID of each name. The result is cached as a hint, so that a list scans only once.
 fn scan(store: &Store, namespace: &str) -> Result<Rc<Entry>> {
+    crate::metrics::scanned();
     let mut ids = Map::new();
     // If two files have the same name, every node chooses the smaller ID.
     for key in store.list(namespace, VERSIONS_GROUP) {

@@ -14,7 +14,8 @@ pub fn remove(server: &mut Value) {
 fn visit(value: &mut Value, is_secret: bool) {
     let is_secret = is_secret || value["isSecret"] == true || value["isSecret"] == "true";
     let is_secret = is_secret || value["is_secret"] == true;
-    let keeps_value = value["value"].as_str().is_some_and(|it| is_template(it, &value["variables"]));
+    let keeps_value =
+        value["value"].as_str().is_some_and(|it| is_template(it, &value["variables"]));
     match value {
         Value::Array(items) => items.iter_mut().for_each(|item| visit(item, false)),
         Value::Object(members) => {
@@ -52,7 +53,9 @@ fn is_template(value: &str, variables: &Value) -> bool {
         || start.strip_suffix('=').is_some_and(is_upper);
     let is_plain = |part: &str| {
         part.split_once('}').is_some_and(|(name, after)| {
-            is_placeholder(name) && after.len() <= 3 && after.bytes().all(|it| b" :/@".contains(&it))
+            is_placeholder(name)
+                && after.len() <= 3
+                && after.bytes().all(|it| b" :/@".contains(&it))
         })
     };
     has_plain_start && rest.split('{').all(is_plain)

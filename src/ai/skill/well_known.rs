@@ -3,10 +3,10 @@
 
 use super::Skill;
 use crate::Verb::Get;
-use crate::bundle::{Bundle, BundleType};
-use crate::cache::Entry;
 use crate::bundle::content::{Summary, registry_archive};
 use crate::bundle::read::{RESERVED, attachment};
+use crate::bundle::{Bundle, BundleType};
+use crate::cache::Entry;
 use crate::lifecycle::{ResourceType, Resources};
 use crate::record::{Record, Scope, Version};
 use crate::{Context, Error, Response, Result, Route, document, search};

@@ -20,7 +20,8 @@ impl Stored<'_> {
     ) -> Result<(), StateError> {
         let Observed { item, id, readings, baseline, .. } = observed;
         let is_unmet = self.options.mode.writes_to(REPLICAS[at]);
-        let write = format!("its MCP server is private; the {} server has no scopes", SIDE_NAMES[at]);
+        let write =
+            format!("its MCP server is private; the {} server has no scopes", SIDE_NAMES[at]);
         let mut cause = Cause::Skipped { write, is_unmet };
         let mut there = readings[at].version.digest;
         let is_copy = there.is_some() && baseline.as_ref().is_some_and(|it| it.digest == there);

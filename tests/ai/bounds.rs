@@ -1,0 +1,141 @@
+//! Memory and work are bounded for every request, and reads share their encodings.
+
+use crate::ai::mcp::{server, succeeded};
+use crate::ai::skill::pack;
+use crate::ai::support::*;
+use nacre_testkit::http::mock::{CLOSE, MockServer};
+use serde_json::{Value, json};
+
+const MCP: &str = "/v3/admin/ai/mcp";
+const CLIENT_MCP: &str = "/v3/client/ai/mcp";
+const SKILLS: &str = "/v3/admin/ai/skills";
+const MISSES: &str = "nacre_ai_cache_misses_total";
+
+/// An array whose tree needs about 800 bytes per element.
+fn elements(count: usize) -> String {
+    format!("[{}]", vec![r#"{"a":0}"#; count].join(","))
+}
+
+fn limit(http: &Http, name: &str) -> u64 {
+    http.metric(&format!("nacre_ai_limits_total{{limit=\"{name}\"}}"))
+}
+
+fn call(grpc: &Grpc, kind: &str, body: &str) -> Value {
+    grpc.client.call_raw(kind, body.as_bytes(), &[]).expect("a response").json().expect("JSON")
+}
+
+#[test]
+fn documents_of_many_small_elements_stay_within_the_memory_limit() {
+    let large = format!(r#"{{"name":"a","versionDetails":{}}}"#, elements(500_000));
+    let body = large.clone();
+    let source = MockServer::start(move |request| request.respond_with(200, &[CLOSE], &body));
+    let node = Fixture::node(&[
+        "nacre.memory.limit=256m",
+        &format!(
+            "nacos.plugin.ai-resource-import.mcp-registry-protocol.endpoint=http://127.0.0.1:{}",
+            source.port()
+        ),
+    ]);
+    let (admin, reader) = (node.admin(0), node.user(0, "reader", &[("other:*:config/*", "r")]));
+    let release = |http: &Http, name: &str, count| {
+        let (server, tools) = (server(name, "1", "stdio"), elements(count));
+        let body = format!(
+            r#"{{"serverSpecification":{server},"toolSpecification":{{"tools":{tools}}},
+                "mcpName":"{name}"}}"#
+        );
+        call(&http.grpc(), "ReleaseMcpServerRequest", &body)["errorCode"].take()
+    };
+    assert_eq!(release(&reader, "denied", 500_000), 403);
+    assert_eq!(limit(&admin, "parsed_bytes"), 0, "it was denied before it was parsed");
+    assert_eq!(release(&admin, "large", 500_000), 413);
+    assert_eq!(limit(&admin, "parsed_bytes"), 1);
+
+    assert_eq!(release(&admin, "fits", 10_000), 0);
+    let detail = admin.get(MCP, &[("mcpName", "fits")]).data();
+    assert_eq!(detail["toolSpec"]["tools"].as_array().map(Vec::len), Some(10_000));
+
+    let search = [("resourceType", "mcp"), ("sourceId", "mcp-registry-protocol")];
+    assert_eq!(admin.post("/v3/admin/ai/import/search", &search).status, 503);
+    // The config API accepts any content in Nacos' layout.
+    admin.set_config("agent", "a", &large);
+    assert_eq!(admin.get("/v3/admin/ai/a2a", &[("agentName", "a")]).status, 503);
+    assert_eq!(limit(&admin, "memory"), 2);
+    assert!(node.servers[0].peak_bytes() < 256 << 20);
+}
+
+#[test]
+fn the_members_of_a_request_and_the_tags_of_a_resource_are_limited() {
+    let admin = shared().admin(0);
+    let members: Value = (0..1_025).map(|index| (format!("m{index}"), 0)).collect();
+    assert_eq!(admin.grpc().call("QueryMcpServerRequest", members)["errorCode"], 400);
+    let tags = [("mcpName", "none"), ("bizTags", &"a,".repeat(1_024))];
+    assert_eq!(admin.put(&format!("{MCP}/biz-tags"), &tags).status, 400);
+    assert!(limit(&admin, "members") > 0 && limit(&admin, "tags") > 0);
+}
+
+#[test]
+fn replicas_share_one_encoding_until_the_content_changes() {
+    let node = Fixture::node(&[]);
+    let admin = node.admin(0);
+    let put = |method, description: &str| {
+        let tools = json!({"tools": [{"name": "a", "description": description}]}).to_string();
+        let server = server("read", "1", "stdio").to_string();
+        let fields = [("serverSpecification", &*server), ("toolSpecification", &tools)];
+        admin.send(method, MCP, &fields).data();
+    };
+    put("POST", &"a".repeat(140_000));
+    let main = b"---\nname: read\ndescription: d\n---\n";
+    let archive = pack(&[("SKILL.md", &main[..]), ("data", &[b'a'; 200_000])]);
+    admin.upload(&format!("{SKILLS}/upload"), &[], "a.zip", &archive).data();
+    admin.post(&format!("{SKILLS}/submit"), &[("skillName", "read")]).data();
+    let plain = admin.with_header("accept-encoding", "identity");
+    std::thread::scope(|scope| {
+        for _ in 0..100 {
+            scope.spawn(|| {
+                assert_eq!(plain.get(CLIENT_MCP, &[("mcpName", "read")]).status, 200);
+                assert_eq!(plain.get("/v3/client/ai/skills", &[("name", "read")]).status, 200);
+            });
+        }
+    });
+    assert_eq!(admin.metric(MISSES), 2);
+    let query =
+        || succeeded(admin.grpc().call("QueryMcpServerRequest", json!({"mcpName": "read"})));
+    assert_eq!(query(), query());
+    assert_eq!(admin.metric(MISSES), 3);
+    put("PUT", "changed");
+    assert_eq!(query()["mcpServerDetailInfo"]["toolSpec"]["tools"][0]["description"], "changed");
+}
+
+#[test]
+fn a_list_scans_the_gateways_configs_once_whatever_was_deleted() {
+    let node = Fixture::node(&[]);
+    let admin = node.admin(0);
+    for name in ["kept", "gone-1", "gone-2", "gone-3"] {
+        admin.post(MCP, &[("serverSpecification", &server(name, "1", "stdio").to_string())]).data();
+        if name != "kept" {
+            admin.delete(MCP, &[("mcpName", name)]).data();
+        }
+    }
+    let before = admin.metric("nacre_ai_scans_total");
+    assert_eq!(admin.get(&format!("{MCP}/list"), &[]).data()["totalCount"], 1);
+    assert_eq!(admin.metric("nacre_ai_scans_total"), before + 1);
+}
+
+#[test]
+fn a_denied_upload_is_not_unpacked_and_is_audited() {
+    let node = Fixture::node(&["nacre.log=warn,nacre::audit=info"]);
+    let user = node.user(0, "bob", &[("b:*:ai/own", "rw")]);
+    let upload = |namespace, archive: &[u8]| {
+        let path = format!("{SKILLS}/upload/batch");
+        user.upload(&path, &[("namespaceId", namespace)], "a.zip", archive)
+    };
+    assert_eq!(upload("a", b"no archive").status, 403);
+    let archive = pack(&[("other/SKILL.md", b"---\nname: other\ndescription: d\n---\n")]);
+    assert_eq!(upload("b", &archive).data()["results"][0]["errorCode"], "NO_PERMISSION");
+    let records = || -> Vec<bool> {
+        let log = node.servers[0].log();
+        let lines = log.lines().filter(|line| line.contains("upload/batch"));
+        lines.map(|line| line.contains(r#"result="denied""#)).collect()
+    };
+    until("both uploads are recorded as denied", || records() == [true, true]);
+}

@@ -1,0 +1,185 @@
+//! What third-party clients and the published specifications expect of responses.
+
+use crate::ai::mcp::{column, put_direct, server, succeeded};
+use crate::ai::skill::pack;
+use crate::ai::support::*;
+use nacre_testkit::http::mock::{CLOSE, MockServer};
+use serde_json::{Value, json};
+
+const MCP: &str = "/v3/admin/ai/mcp";
+const A2A: &str = "/v3/admin/ai/a2a";
+const OFFICIAL: &str = "io.modelcontextprotocol.registry/official";
+
+fn served_card(card: &Value) -> Value {
+    let admin = shared().admin(0);
+    admin.post(A2A, &[("agentCard", &card.to_string())]).data();
+    // Completing a card again must not make it a different one.
+    admin.put(A2A, &[("agentCard", &card.to_string())]).data();
+    admin.get(A2A, &[("agentName", card["name"].as_str().unwrap())]).data()
+}
+
+#[test]
+fn cards_get_the_defaults_and_the_security_members_of_the_other_form() {
+    let old = served_card(&json!({
+        "name": "form-old", "version": "1", "url": "http://127.0.0.1:1/",
+        "securitySchemes": {"key": {"type": "apiKey", "in": "header", "name": "K"}},
+        "security": [{"key": []}],
+    }));
+    assert_eq!(old["supportedInterfaces"][0]["protocolBinding"], "JSONRPC");
+    let scheme = &old["securitySchemes"]["key"]["apiKeySecurityScheme"];
+    assert_eq!(*scheme, json!({"location": "header", "name": "K"}));
+    assert_eq!(old["securityRequirements"], json!([{"schemes": {"key": {"list": []}}}]));
+
+    let interface = |url, version| json!({"url": url, "protocolVersion": version});
+    let required = json!([{"schemes": {"token": {"list": ["read"]}}}]);
+    let new = served_card(&json!({
+        "name": "form-new", "version": "1",
+        "supportedInterfaces": [interface("http://a.invalid", "1.0"), interface("http://b.invalid", "0.3")],
+        "securitySchemes": {"token": {"httpAuthSecurityScheme": {"scheme": "Bearer"}}},
+        "securityRequirements": required,
+        "skills": [{"id": "a", "name": "a", "securityRequirements": required}],
+    }));
+    let (scheme, skill) = (&new["securitySchemes"]["token"], &new["skills"][0]);
+    assert_eq!(
+        [&scheme["type"], &scheme["scheme"], &new["url"]],
+        ["http", "Bearer", "http://b.invalid"]
+    );
+    assert_eq!([&new["security"], &skill["security"]], [&json!([{"token": ["read"]}]); 2]);
+    assert_eq!(skill["tags"], json!([]));
+}
+
+#[test]
+fn the_http_details_of_a_server_have_null_for_unset_members() {
+    let admin = shared().admin(0);
+    let server = json!({"name": "nulls", "protocol": "stdio", "version": "1"}).to_string();
+    let tools = r#"{"tools":[{"name":"find"}]}"#;
+    admin.post(MCP, &[("serverSpecification", &server), ("toolSpecification", tools)]).data();
+    let detail = admin.get(MCP, &[("mcpName", "nulls")]).data();
+    for member in ["/remoteServerConfig", "/backendEndpoints", "/toolSpec/tools/0/description"] {
+        assert_eq!(detail.pointer(member), Some(&Value::Null), "{member}");
+    }
+}
+
+#[test]
+fn a_server_that_restarts_while_it_is_withdrawn_regains_its_endpoint() {
+    let (admin, name) = (shared().admin(0), ("mcpName", "restarts"));
+    let grpc = admin.grpc();
+    let release = |tool: &str| {
+        let request = json!({
+            "mcpName": name.1,
+            "serverSpecification": server(name.1, "1", "mcp-sse"),
+            "toolSpecification": {"tools": [{"name": tool}]},
+        });
+        grpc.call("ReleaseMcpServerRequest", request)["errorCode"].take()
+    };
+    assert_eq!([release("add"), release("add")], [0, 409]);
+    for (port, target) in [(81, &[name][..]), (82, &[name, ("version", "1")])] {
+        admin.post(&format!("{MCP}/offline"), target).data();
+        assert_eq!([release("other"), release("add")], [409, 0]);
+        assert_eq!(admin.get("/v3/client/ai/mcp", &[name]).status, 404);
+        let endpoint = json!({
+            "mcpName": name.1, "type": "registerEndpoint", "version": "1",
+            "address": "127.0.0.1", "port": port,
+        });
+        succeeded(grpc.call("McpServerEndpointRequest", endpoint));
+        admin.post(&format!("{MCP}/online"), target).data();
+        until("the endpoint is listed", || {
+            admin.get("/v3/client/ai/mcp", &[name]).data()["backendEndpoints"][0]["port"] == port
+        });
+    }
+}
+
+#[test]
+fn the_registry_serves_templates_and_no_secrets() {
+    let secret = |value: &str, variables: Value| json!({"name": "A", "isSecret": true, "value": value, "variables": variables});
+    let mut local = server("inputs", "1", "stdio");
+    local["description"] = "long ".repeat(30).into();
+    local["packages"] = json!([{
+        "registryType": "npm", "identifier": "a",
+        "environmentVariables": [
+            secret("Bearer {api_key}", Value::Null),
+            secret("{token}", json!({"token": {"default": "hidden"}})),
+            secret("hidden", json!({})),
+            secret("hidden", Value::Null),
+            secret("postgres://app:hidden@{host}/db", json!({"host": {}})),
+        ],
+    }]);
+    put_direct(&shared().admin(0), &local, 81);
+    let reply = shared().registry(0).get("/v0.1/servers/local%2Finputs/versions/1", &[]);
+    assert!(!reply.text().contains("hidden"), "{}", reply.text());
+    let served = reply.json()["server"].take();
+    let values = column(&served["packages"][0]["environmentVariables"], "value");
+    assert_eq!(values, json!(["Bearer {api_key}", "{token}", null, null, null]));
+    assert_eq!(served["name"], "local/inputs");
+    assert_eq!(served["packages"][0]["transport"], json!({"type": "stdio"}));
+    assert_eq!(served["description"].as_str().map(|text| text.chars().count()), Some(100));
+}
+
+#[test]
+fn the_registry_orders_and_filters_versions_and_allows_other_origins() {
+    let (admin, registry) = (shared().admin(0), shared().registry(0));
+    for (version, status) in [("3", "deleted"), ("2", "deprecated"), ("1", "active")] {
+        let mut server = server("filters/a", version, "stdio");
+        server["status"] = status.into();
+        put_direct(&admin, &server, 81);
+    }
+    let versions = |rest: &str, fields: Fields<'_>| {
+        let fields = [fields, &[("search", "filters/")]].concat();
+        let page = registry.get(&format!("/v0.1/servers{rest}"), &fields).json();
+        column(&column(&page["servers"], "server"), "version")
+    };
+    assert_eq!(versions("/filters%2Fa/versions", &[]), json!(["1", "2"]));
+    assert_eq!(versions("", &[]), json!(["1"]));
+    assert_eq!(versions("", &[("version", "2")]), json!(["2"]));
+    assert_eq!(versions("", &[("version", "3")]), json!([]));
+    assert_eq!(versions("", &[("updated_since", "2000-01-01T00:00:00Z")]), json!(["1", "2", "3"]));
+    assert_eq!(versions("", &[("updated_since", "2999-01-01T00:00:00+08:00")]), json!([]));
+    assert_eq!(registry.get("/v0.1/servers", &[("updated_since", "today")]).status, 400);
+    let browser = registry.with_header("origin", "http://localhost:1");
+    for method in ["GET", "OPTIONS"] {
+        let reply = browser.send(method, "/v0.1/servers", &[]);
+        assert_eq!((reply.status, reply.header("access-control-allow-origin")), (200, Some("*")));
+    }
+}
+
+#[test]
+fn an_import_keeps_the_status_of_the_source() {
+    let source = MockServer::start(|request| {
+        let status = request.target.split('/').nth(3).unwrap_or_default();
+        let packages = json!([{"registryType": "npm", "identifier": "a"}]);
+        let server = json!({"name": status, "version": "1", "packages": packages});
+        let entry = json!({"server": server, "_meta": {OFFICIAL: {"status": status}}});
+        request.respond_with(200, &[CLOSE], &entry.to_string());
+    });
+    let node = Fixture::node(&[&format!(
+        "nacos.plugin.ai-resource-import.mcp-registry-protocol.endpoint=http://127.0.0.1:{}",
+        source.port()
+    )]);
+    let fields = [
+        ("resourceType", "mcp"),
+        ("sourceId", "mcp-registry-protocol"),
+        ("skipInvalid", "true"),
+        ("selectedItems", r#"[{"name":"deleted"},{"name":"deprecated"}]"#),
+    ];
+    let results = node.admin(0).post("/v3/admin/ai/import/execute", &fields).data();
+    assert_eq!(column(&results["results"], "status"), json!(["SKIPPED", "SUCCESS"]));
+    assert_eq!(node.admin(0).get(MCP, &[("mcpName", "deprecated")]).data()["status"], "deprecated");
+}
+
+#[test]
+fn skill_discovery_follows_the_agent_skills_rules() {
+    let (admin, namespace) = (shared().admin(0), ("namespaceId", "rules"));
+    let upload = |name: &str| {
+        let main = format!("---\nname: {name}\ndescription: {}\n---\n", "d".repeat(1_500));
+        let archive = pack(&[("SKILL.md", main.as_bytes())]);
+        admin.upload("/v3/admin/ai/skills/upload", &[namespace], "a.zip", &archive).status
+    };
+    assert_eq!([upload("a--b"), upload("a-b")], [400, 200]);
+    let skill = [namespace, ("skillName", "a-b"), ("scope", "PUBLIC")];
+    admin.post("/v3/admin/ai/skills/submit", &skill).data();
+    admin.put("/v3/admin/ai/skills/scope", &skill).data();
+    let index =
+        shared().registry(0).get("/registry/rules/.well-known/agent-skills/index.json", &[]);
+    let description = index.json()["skills"][0]["description"].take();
+    assert_eq!(description.as_str().map(|text| text.chars().count()), Some(1_024));
+}
