@@ -1,0 +1,3 @@
+module nacre/tools/mcpregistry
+
+go 1.26.3
