@@ -30,7 +30,7 @@ fn documents_of_many_small_elements_stay_within_the_memory_limit() {
     let body = large.clone();
     let source = MockServer::start(move |request| request.respond_with(200, &[CLOSE], &body));
     let node = Fixture::node(&[
-        "nacre.memory.limit=256m",
+        "nacre.memory.limit=256MiB",
         &format!(
             "nacos.plugin.ai-resource-import.mcp-registry-protocol.endpoint=http://127.0.0.1:{}",
             source.port()
