@@ -67,7 +67,11 @@ fn the_history_index_stays_within_its_share_of_the_memory() {
         get_json(&server, &target)["data"]["totalCount"].as_u64()
     };
     assert_eq!((rows("org.example.Service0x0.yaml"), rows("newest")), (Some(0), Some(1)));
-    send_ok(&server, "GET", &format!("/nacos/v1/cs/configs?{place}&dataId=org.example.Service0x0.yaml"));
+    send_ok(
+        &server,
+        "GET",
+        &format!("/nacos/v1/cs/configs?{place}&dataId=org.example.Service0x0.yaml"),
+    );
 }
 
 #[test]
