@@ -6,10 +6,10 @@ use crate::{Error, Result, naming, work};
 use bytes::Bytes;
 use nacre_api::http_api::extension;
 use nacre_shards::message::body::{Json, Short};
-use nacre_transport::http1::StatusCode;
-use nacre_transport::http1::header::{CONTENT_ENCODING, HeaderMap, HeaderName, HeaderValue};
+use nacre_transport::http1::header::{HeaderMap, HeaderName, HeaderValue};
 use nacre_transport::http1::limits::GZIP_BYTES_MIN;
 use nacre_transport::http1::reply::{self, Content, Reply};
+use nacre_transport::http1::{StatusCode, gzip};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -117,21 +117,15 @@ impl Response {
 
     /// Compresses the body if `accepted` allows it, so that the core does not have to.
     pub async fn compressed(mut self, accepted: Option<String>) -> Result<Self> {
-        let Some(accepted) = accepted.filter(|_| self.body.len() >= GZIP_BYTES_MIN) else {
-            return Ok(self);
-        };
-        let (key, body) =
-            (format!("gzip {} {accepted}", naming::sha256_hex(&self.body)), self.body.clone());
-        let compress = move || -> Result<Entry> {
-            let _reservation = work::reserve(body.len() * work::COPIES)?;
-            let reply = reply::compressed(reply::json(StatusCode::OK, body), Some(&accepted));
-            let is_compressed = reply.headers().contains_key(CONTENT_ENCODING);
-            Ok(Entry::from_bytes(if is_compressed { reply.body().bytes().into() } else { vec![] }))
-        };
-        let entry = cache::get_or(key, async { work::job(compress).await? }).await?;
-        if entry.encoded.is_empty() {
+        if self.body.len() < GZIP_BYTES_MIN || !accepted.is_some_and(|it| gzip::allows_gzip(&it)) {
             return Ok(self);
         }
+        let (key, body) = (format!("gzip {}", naming::sha256_hex(&self.body)), self.body.clone());
+        let compress = move || -> Result<Entry> {
+            let _reservation = work::reserve(body.len() * work::COPIES)?;
+            Ok(Entry::from_bytes(gzip::compress(&body)))
+        };
+        let entry = cache::get_or(key, async { work::job(compress).await? }).await?;
         self.body = entry.encoded.clone();
         let response = self.header("content-length", &entry.encoded.len().to_string());
         Ok(response.header("content-encoding", "gzip").header("vary", "accept-encoding"))

@@ -34,10 +34,7 @@ pub fn compressed(mut reply: Reply, accepts: Option<&str>) -> Reply {
         *reply.body_mut() = Content::streamed(compress_chunks(chunks));
         reply.headers_mut().remove(header::CONTENT_LENGTH);
     } else {
-        let mut gzip = encoder();
-        let Ok(bytes) = gzip.write_all(reply.body().bytes()).and_then(|()| gzip.finish()) else {
-            return reply;
-        };
+        let bytes = compress(reply.body().bytes());
         reply.headers_mut().insert(header::CONTENT_LENGTH, HeaderValue::from(bytes.len()));
         *reply.body_mut() = Content::new(bytes);
     }
@@ -47,7 +44,14 @@ pub fn compressed(mut reply: Reply, accepts: Option<&str>) -> Reply {
     reply
 }
 
-fn allows_gzip(accepts: &str) -> bool {
+/// Compresses in one step.
+pub fn compress(bytes: &[u8]) -> Vec<u8> {
+    let mut gzip = encoder();
+    gzip.write_all(bytes).and_then(|()| gzip.finish()).expect("written to memory")
+}
+
+/// Whether this value of `accept-encoding` allows gzip.
+pub fn allows_gzip(accepts: &str) -> bool {
     let is_zero = |part: &str| part.strip_prefix("q=").is_some_and(|it| it.parse() == Ok(0.0));
     accepts.split(',').any(|coding| {
         let mut parts = coding.split(';').map(str::trim);
