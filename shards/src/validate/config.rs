@@ -202,13 +202,8 @@ fn publish_as(
         let rule = Rule { kind, expression, priority: kind.priority() };
         GrayDraft { name, rule }
     });
-    let mut gray = named.or(gray);
-    let normalized;
-    if let Some(GrayDraft { rule: Rule { kind: RuleKind::Beta, expression, .. }, .. }) = &mut gray {
-        normalized = addresses::normalize(expression)
-            .map_err(|error| invalid(format!("invalid beta addresses: {error}")))?;
-        *expression = &normalized;
-    }
+    let mut addresses = String::new();
+    let gray = named.or(gray).map(|gray| normalized(gray, &mut addresses)).transpose()?;
     let entry = tables.get(name);
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
     let current = formal.map(Variant::details).unwrap_or_default();
@@ -237,6 +232,19 @@ fn publish_as(
         comment: text("comment"),
     };
     Ok(Command::Publish(publish).encode())
+}
+
+/// The release with its beta addresses, if it has any, normalized into `buffer`.
+fn normalized<'a>(
+    mut gray: GrayDraft<'a>,
+    buffer: &'a mut String,
+) -> Result<GrayDraft<'a>, ValidationError> {
+    if gray.rule.kind == RuleKind::Beta {
+        *buffer = addresses::normalize(gray.rule.expression)
+            .map_err(|error| invalid(format!("invalid beta addresses: {error}")))?;
+        gray.rule.expression = buffer;
+    }
+    Ok(gray)
 }
 
 /// Turns a `ConfigRemoveRequest` into the command to propose.

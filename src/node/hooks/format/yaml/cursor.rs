@@ -35,7 +35,9 @@ pub fn is_word(char: char) -> bool {
 }
 
 pub fn is_printable(char: char) -> bool {
-    matches!(char, '\t' | '\n' | '\r' | ' '..='~' | '\u{85}' | '\u{a0}'..='\u{fffd}' | '\u{10000}'..)
+    char == '\t'
+        || is_break(char)
+        || matches!(char, ' '..='~' | '\u{a0}'..='\u{fffd}' | '\u{10000}'..)
 }
 
 #[derive(Debug, Clone, Copy)]
