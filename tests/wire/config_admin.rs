@@ -170,7 +170,10 @@ fn details_and_removal_by_id() {
         let removed =
             send_ok(&server, "DELETE", &format!("{prefix}/config/{batch}?ids={id},999999999"));
         assert_eq!(removed.json()["data"], true);
-        assert_eq!(refused(&send(&server, "GET", &path)), (404, 20_004));
+        match prefix {
+            ADMIN => assert_eq!(refused(&send(&server, "GET", &path)), (404, 20_004)),
+            _ => assert_eq!(data(&server, &path), json!(null)),
+        }
     }
     let page = format!("{ADMIN}/config/list?namespaceId=details");
     let id = data(&server, &page)["pageItems"][0]["id"].as_str().expect("an id").to_owned();

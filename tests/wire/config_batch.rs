@@ -114,7 +114,7 @@ fn each_item_is_handled_like_a_single_write() {
     );
     let baseline =
         json!({"groupName": "g", "dataId": "a", "source": "git", "md5": md5("2"), "owner": true});
-    assert_eq!(get("config/baselines")["items"][0], baseline);
+    assert_eq!(get("config/baselines?namespaceId=public")["items"][0], baseline);
     let log = server.log();
     let records = |operation| log.matches(&format!("operation=\"config.{operation}\"")).count();
     assert_eq!(["batch", "publish", "delete"].map(records), [2, 5, 1], "{log}");
