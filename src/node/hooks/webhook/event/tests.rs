@@ -99,7 +99,7 @@ fn a_batch_has_an_event_for_each_write() {
     batch.write(None, &publish("1"));
     batch.keep(None, name, false);
     batch.write(None, &publish("2"));
-    let (command, done) = (batch.finish(NAME.namespace, ""), Decision::Done { revision: 7 });
+    let (command, done) = (batch.finish(NAME.namespace, "", None), Decision::Done { revision: 7 });
     let write = Write { command: &command, purpose: Purpose::Open, outcome: Ok(&done) };
     let events = of(&write, &settings(Format::CloudEvents));
     let bodies = events.iter().map(|it| serde_json::from_str::<Value>(&it.body).unwrap());
