@@ -185,7 +185,7 @@ mod tests {
     fn a_text_beyond_the_work_limit_is_not_merged() {
         let base: String = (0..20_000).map(|at| format!("{at}\n")).collect();
         let reversed: String = diff::lines(&base).into_iter().rev().collect();
-        assert_eq!(super::pieces(&base, &reversed, &format!("{base}new\n")), None);
+        assert_eq!(super::pieces(&base, &reversed, &format!("{base}new\n"), &[]), None);
     }
 
     #[test]
