@@ -621,7 +621,7 @@ impl Reader<'_> {
             return None;
         }
         let mut found = Vec::new();
-        for part in list::words(&value) {
+        for part in list::entries(&value) {
             let before = found.len();
             for ip in resolve(part) {
                 let address = SocketAddr::new(ip, port);

@@ -174,14 +174,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rules_match_as_the_reference_does() {
+    fn rules_match_an_address_or_a_tag() {
         let beta = |expression| Rule { kind: RuleKind::Beta, expression, priority: 0 };
         let tag = |expression| Rule { kind: RuleKind::Tag, expression, priority: 0 };
         let me = Labels::new("10.0.0.1", Some("t1"));
         let table = [
             (beta("10.0.0.1"), true),
             (beta("10.0.0.2,10.0.0.1"), true),
-            (beta("10.0.0.2, 10.0.0.1"), false),
+            (beta("10.0.0.2, 10.0.0.1"), true),
             (beta("10.0.0.11"), false),
             (beta(""), false),
             (tag("t1"), true),

@@ -89,7 +89,8 @@ impl ConfigCounts {
     pub fn vanished(&mut self, namespace: &str) {
         self.total = self.total.saturating_sub(1);
         if let Some(count) = self.by_namespace.get_mut(namespace) {
-            *count -= 1;
+            // A database's configs are counted only if quotas apply.
+            *count = count.saturating_sub(1);
             if *count == 0 {
                 self.by_namespace.remove(namespace);
             }
