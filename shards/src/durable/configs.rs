@@ -12,8 +12,7 @@ use crate::config::entry::{self, Entry};
 use crate::config::rules::Limits;
 use crate::config::table::{Tables, TablesWriter};
 use crate::durable::answer::Answer;
-use crate::durable::applies::Applies;
-use crate::durable::baseline::Baselines;
+use crate::durable::baseline::{Applies, Baselines};
 use crate::durable::capacity::Capacities;
 use crate::durable::command::{Command, Publish, opcode};
 use crate::durable::history::{History, Weight};
@@ -90,7 +89,8 @@ impl ConfigCounts {
     pub fn vanished(&mut self, namespace: &str) {
         self.total = self.total.saturating_sub(1);
         if let Some(count) = self.by_namespace.get_mut(namespace) {
-            *count -= 1;
+            // A database's configs are counted only if quotas apply.
+            *count = count.saturating_sub(1);
             if *count == 0 {
                 self.by_namespace.remove(namespace);
             }
