@@ -18,6 +18,10 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::rc::Rc;
 
+/// A parameter's tree may take this share of the memory for buffers. The margin ensures that what
+/// is stored can be read back when less memory is free.
+const TREE_SHARE: u64 = 8;
+
 /// Items of one page.
 const PAGE_SIZE_MAX: usize = 500;
 
@@ -150,7 +154,7 @@ impl Context {
     }
 
     pub fn flag(&self, name: &str) -> Result<Option<bool>> {
-        let Some(text) = self.param(name) else { return Ok(None) };
+        let Some(text) = self.shared.parameters.any(name) else { return Ok(None) };
         match text.trim().to_ascii_lowercase().as_str() {
             "true" | "on" | "yes" | "1" => Ok(Some(true)),
             "false" | "off" | "no" | "0" => Ok(Some(false)),
@@ -159,7 +163,7 @@ impl Context {
     }
 
     pub fn integer(&self, name: &str) -> Result<Option<i64>> {
-        let Some(text) = self.param(name) else { return Ok(None) };
+        let Some(text) = self.shared.parameters.any(name) else { return Ok(None) };
         let invalid = |_| Error::invalid(format!("parameter '{name}' must be an integer"));
         text.trim().parse().map(Some).map_err(invalid)
     }
@@ -169,21 +173,21 @@ impl Context {
         &self,
         name: &'static str,
     ) -> Result<Option<T>> {
-        let Some(text) = self.shared.parameters.get(name).cloned() else { return Ok(None) };
+        let Some(text) = self.shared.parameters.any(name).cloned() else { return Ok(None) };
         let is_large = text.len() > work::INLINE_BYTES_MAX;
         let parse = move || {
-            // One copy more than a read needs, so that what is stored can be read back.
-            let bytes = work::tree_bytes(text.as_bytes()).saturating_mul(work::COPIES + 1);
-            if bytes as u64 > heap::limit() {
+            let (bytes, bytes_max) =
+                (work::tree_bytes(text.as_bytes()), heap::limit() / TREE_SHARE);
+            if bytes as u64 > bytes_max {
                 metrics::limit_reached("parsed_bytes");
                 return Err(Error::too_large(format!(
                     "parameter '{name}' has too many elements: it needs {} MiB of memory, and \
                      this node allows {} MiB",
                     bytes >> 20,
-                    heap::limit() >> 20
+                    bytes_max >> 20
                 )));
             }
-            let _reservation = work::reserve(bytes)?;
+            let _reservation = work::reserve(bytes * (work::COPIES + 1))?;
             serde_json::from_str(&text).map_err(|error| {
                 let reason = parameters::reason(&error);
                 Error::invalid(format!("parameter '{name}' is invalid: {reason}"))

@@ -11,8 +11,10 @@ use std::sync::Arc;
 
 #[derive(Debug, Default)]
 pub struct Parameters {
-    /// The form of an HTTP request, or the members of a gRPC request.
+    /// The form of an HTTP request, or the members of a gRPC request that are strings.
     pub values: Vec<(String, Arc<str>)>,
+    /// The other members of a gRPC request, as JSON.
+    pub structured: Vec<(String, Arc<str>)>,
     pub files: Vec<Part>,
     pub headers: HeaderMap,
 }
@@ -22,11 +24,10 @@ impl Parameters {
     pub fn from_json(body: &[u8]) -> Result<Self> {
         let _reservation = work::reserve(2 * body.len())?;
         let mut parser = serde_json::Deserializer::from_slice(body);
-        let values = parser.deserialize_map(Members).and_then(|it| parser.end().map(|()| it));
-        let values = values.map_err(|error| {
+        let members = parser.deserialize_map(Members).and_then(|it| parser.end().map(|()| it));
+        members.map_err(|error| {
             Error::invalid(format!("the request is not a valid JSON object: {}", reason(&error)))
-        })?;
-        Ok(Self { values, ..Self::default() })
+        })
     }
 
     /// A parameter that is present and not blank.
@@ -35,8 +36,14 @@ impl Parameters {
         (!value.trim().is_empty()).then_some(value)
     }
 
+    /// A parameter that need not be a string.
+    pub fn any(&self, name: &str) -> Option<&Arc<str>> {
+        let structured = self.structured.iter().find(|(key, _)| key == name);
+        structured.map(|(_, value)| value).or_else(|| self.get(name))
+    }
+
     pub fn bytes(&self) -> usize {
-        self.values.iter().map(|(_, value)| value.len()).sum()
+        self.values.iter().chain(&self.structured).map(|(_, value)| value.len()).sum()
     }
 }
 
@@ -48,30 +55,32 @@ pub fn reason(error: &serde_json::Error) -> String {
 struct Members;
 
 impl<'de> Visitor<'de> for Members {
-    type Value = Vec<(String, Arc<str>)>;
+    type Value = Parameters;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an object")
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
-        let mut values = Vec::new();
+        let (mut parameters, mut count) = (Parameters::default(), 0);
         while let Some((name, value)) = map.next_entry::<String, &RawValue>()? {
-            if values.len() == PARAMETERS_MAX {
+            count += 1;
+            if count > PARAMETERS_MAX {
                 metrics::limit_reached("members");
                 return Err(A::Error::custom(format!("more than {PARAMETERS_MAX} members")));
             }
-            let value = match value.get() {
-                "null" => "".into(),
+            match value.get() {
+                "null" => {}
                 json if json.starts_with('"') => {
-                    serde_json::from_str::<String>(json).map_err(A::Error::custom)?.into()
+                    let text: String = serde_json::from_str(json).map_err(A::Error::custom)?;
+                    parameters.values.push((name, text.into()));
                 }
-                json => json.into(),
-            };
-            values.push((name, value));
+                json => parameters.structured.push((name, json.into())),
+            }
         }
         // Of repeated members the last counts, as in Jackson.
-        values.reverse();
-        Ok(values)
+        parameters.values.reverse();
+        parameters.structured.reverse();
+        Ok(parameters)
     }
 }

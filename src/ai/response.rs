@@ -117,7 +117,10 @@ impl Response {
 
     /// Compresses the body if `accepted` allows it, so that the core does not have to.
     pub async fn compressed(mut self, accepted: Option<String>) -> Result<Self> {
-        let Some(accepted) = accepted.filter(|_| self.body.len() >= GZIP_BYTES_MIN) else {
+        let has_gzip = |codings: &String| codings.to_ascii_lowercase().contains("gzip");
+        let Some(accepted) =
+            accepted.filter(|it| self.body.len() >= GZIP_BYTES_MIN && has_gzip(it))
+        else {
             return Ok(self);
         };
         let (key, body) =

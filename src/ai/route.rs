@@ -177,6 +177,7 @@ impl Route {
             is_durable: self.action == Action::Write && !self.is_ephemeral,
             parameters: Parameters {
                 values,
+                structured: Vec::new(),
                 files: input.files.clone(),
                 headers: input.headers.clone(),
             },

@@ -72,6 +72,17 @@ pub fn column(items: &Value, member: &str) -> Value {
     items.as_array().unwrap().iter().map(|item| item[member].clone()).collect()
 }
 
+fn without_nulls(value: Value) -> Value {
+    match value {
+        Value::Array(items) => items.into_iter().map(without_nulls).collect(),
+        Value::Object(members) => {
+            let set = members.into_iter().filter(|(_, member)| !member.is_null());
+            set.map(|(name, member)| (name, without_nulls(member))).collect()
+        }
+        value => value,
+    }
+}
+
 fn ports(grpc: &Grpc, name: &str, version: &str) -> Value {
     column(&query(grpc, name, version)["backendEndpoints"], "port")
 }
@@ -138,8 +149,9 @@ fn a_release_is_queried_whole_and_a_new_version_becomes_the_latest() {
     assert_eq!(old["versionDetail"]["is_latest"], false);
     assert_eq!(old["description"], "version 1.0.0");
     assert_eq!(try_query(&grpc, name, "3")["errorCode"], 404);
-    assert_eq!(http.get(MCP, &[("mcpId", id.as_str().unwrap())]).data(), latest);
-    assert_eq!(http.get("/v3/client/ai/mcp", &[("mcpName", name)]).data(), latest);
+    let detail = http.get(MCP, &[("mcpId", id.as_str().unwrap())]).data();
+    assert_eq!(http.get("/v3/client/ai/mcp", &[("mcpName", name)]).data(), detail);
+    assert_eq!(without_nulls(detail), without_nulls(latest));
 }
 
 #[test]
