@@ -1,7 +1,7 @@
 //! Runs handlers on the node's `ai` thread, so that none of them can stall a core.
 //!
 //! The request's task stays on its core, where it executes the handler's calls of the shard. They
-//! are therefore audited like those of any other request, and dropping that task cancels the handler.
+//! are therefore audited like those of any other request. Dropping that task cancels the handler.
 
 use crate::{Error, Result, cache};
 use futures_util::future::{Either, LocalBoxFuture, select};

@@ -34,7 +34,9 @@ fn cards_get_the_defaults_and_the_security_members_of_the_other_form() {
     let required = json!([{"schemes": {"token": {"list": ["read"]}}}]);
     let new = served_card(&json!({
         "name": "form-new", "version": "1",
-        "supportedInterfaces": [interface("http://a.invalid", "1.0"), interface("http://b.invalid", "0.3")],
+        "supportedInterfaces": [
+            interface("http://a.invalid", "1.0"), interface("http://b.invalid", "0.3"),
+        ],
         "securitySchemes": {"token": {"httpAuthSecurityScheme": {"scheme": "Bearer"}}},
         "securityRequirements": required,
         "skills": [{"id": "a", "name": "a", "securityRequirements": required}],
@@ -91,7 +93,11 @@ fn a_server_that_restarts_while_it_is_withdrawn_regains_its_endpoint() {
 
 #[test]
 fn the_registry_serves_templates_and_no_secrets() {
-    let secret = |value: &str, variables: Value| json!({"name": "A", "isSecret": true, "value": value, "variables": variables});
+    let secret = |value: &str, variables: Value| {
+        json!({
+            "name": "A", "isSecret": true, "value": value, "variables": variables,
+        })
+    };
     let mut local = server("inputs", "1", "stdio");
     local["description"] = "long ".repeat(30).into();
     local["packages"] = json!([{

@@ -186,7 +186,9 @@ fn servers_are_imported_from_the_configured_registry() {
     let mut packages = local["packages"].clone();
     packages[0]["transport"] = json!({"type": "stdio"});
     assert_eq!(get("copied/local")["packages"], packages);
-    let backend = json!([{"address": "127.0.0.1", "port": 81, "path": "/mcp", "protocol": "http", "headers": null}]);
+    let backend = json!([{
+        "address": "127.0.0.1", "port": 81, "path": "/mcp", "protocol": "http", "headers": null,
+    }]);
     until("the address is listed", || get("copied/remote")["backendEndpoints"] == backend);
 
     local["description"] = "changed".into();

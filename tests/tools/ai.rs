@@ -25,7 +25,8 @@ fn output(tool: &str, arguments: &[&str]) -> Value {
 fn create_mcp_servers(server: &Server) {
     let secret = json!({"isSecret": true, "value": "hidden"});
     let local = json!({
-        "name": "notes", "description": "Notes. ".repeat(20), "protocol": "stdio", "version": "1.0.0",
+        "name": "notes", "description": "Notes. ".repeat(20), "protocol": "stdio",
+        "version": "1.0.0",
         "repository": {"url": "https://github.com/example/notes"},
         "packages": [{"registryType": "npm", "identifier": "notes", "packageArguments": [secret]}],
     });
@@ -36,7 +37,8 @@ fn create_mcp_servers(server: &Server) {
         &[("serverSpecification", &local.to_string()), ("toolSpecification", &tools)],
     );
     let remote = json!({
-        "name": "com.example/maps", "description": "Maps", "protocol": "mcp-sse", "version": "1.0.0",
+        "name": "com.example/maps", "description": "Maps", "protocol": "mcp-sse",
+        "version": "1.0.0",
     });
     let address = json!({"type": "DIRECT", "data": {"address": "127.0.0.1", "port": 81}});
     let [remote, address] = [remote, address].map(|it| it.to_string());
@@ -91,7 +93,9 @@ fn both_generations_of_a2a_sdk_read_cards_of_both_forms() {
     });
     let new = json!({
         "name": "new", "version": "1", "skills": [{"id": "a", "name": "A"}],
-        "supportedInterfaces": [{"url": url, "protocolBinding": "JSONRPC", "protocolVersion": "1.0"}],
+        "supportedInterfaces": [
+            {"url": url, "protocolBinding": "JSONRPC", "protocolVersion": "1.0"},
+        ],
         "securitySchemes": {"token": {"httpAuthSecurityScheme": {"scheme": "Bearer"}}},
         "securityRequirements": [{"schemes": {"token": {}}}],
     });

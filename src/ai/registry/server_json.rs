@@ -24,7 +24,7 @@ fn transport(name: &Value) -> Option<(&'static str, &'static str)> {
     TRANSPORTS.into_iter().find(|(nacos, community)| name == nacos || name == community)
 }
 
-/// When an entry last changed. Its server may have been enabled, or have got another latest version.
+/// When an entry last changed. Its server may have been enabled, or have a new latest version.
 pub fn updated_ms(record: &Record, version: &Version) -> u64 {
     version.update_time.max(record.update_time)
 }

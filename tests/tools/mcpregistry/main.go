@@ -11,6 +11,8 @@ import (
 	"net/http"
 	"os"
 	"reflect"
+	"slices"
+	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
 	v0 "github.com/modelcontextprotocol/registry/pkg/api/v0"
@@ -31,6 +33,12 @@ func main() {
 	var list v0.ServerListResponse
 	check(json.Unmarshal(body, &tree))
 	check(json.Unmarshal(body, &list))
-	check(errors.Join(huma.NewModelValidator().Validate(reflect.TypeOf(list), tree)...))
+	problems := huma.NewModelValidator().Validate(reflect.TypeOf(list), tree)
+	// Only the official registry has this member. The specification for others does not require
+	// it, and its version 2025-12-01 forbids it.
+	problems = slices.DeleteFunc(problems, func(problem error) bool {
+		return strings.HasPrefix(problem.Error(), "expected required property statusChangedAt ")
+	})
+	check(errors.Join(problems...))
 	fmt.Println(len(list.Servers))
 }
