@@ -45,6 +45,7 @@ mod sites;
 mod table;
 mod targets;
 mod top;
+mod unsent;
 
 use crate::console::{self, Browser};
 use bytes::Bytes;

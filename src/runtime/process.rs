@@ -3,6 +3,7 @@
 #![allow(unsafe_code)]
 
 pub mod cores;
+pub mod cpu_time;
 pub mod failure;
 pub mod memory;
 pub mod memory_limit;

@@ -237,7 +237,7 @@ pub async fn sweep(durable: Rc<Durable>, epoch: Epoch, retention_days: u32) {
 /// Deletes the oldest history while its index exceeds its share of the memory limit. Only the
 /// leader does.
 pub async fn bound_history_index(durable: Rc<Durable>, metrics: metrics::Core) {
-    loop {
+    while durable.database().is_none() {
         executor::sleep(INDEX_CHECK_EVERY).await;
         let Some(group) = durable.group() else { continue };
         let limit = durable.tables.budget().history_limit();

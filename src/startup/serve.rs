@@ -372,10 +372,8 @@ async fn open_store(
     if shared.settings.database.as_ref().is_none_or(|database| database.prunes_history) {
         executor::spawn(durable::sweep(durable.clone(), shared.epoch, days)).detach();
     }
-    if shared.settings.database.is_none() {
-        let metrics = shared.metrics.core(core);
-        executor::spawn(durable::bound_history_index(durable.clone(), metrics)).detach();
-    }
+    let metrics = shared.metrics.core(core);
+    executor::spawn(durable::bound_history_index(durable.clone(), metrics)).detach();
     let (facts, policy) = (Arc::clone(&shared.facts), Arc::clone(&shared.policy));
     let tables = Arc::clone(&shared.tables);
     executor::spawn(async move { offer_first_token(&facts.first, &policy, &tables).await })

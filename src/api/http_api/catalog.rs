@@ -87,10 +87,10 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
     })
 }
 
-/// The number and one page of the services with instances whose group and name contain the texts of `name`, ordered as a
-/// search has them. With `unhealthy`, only those with an unhealthy instance or no enabled one,
-/// and first those that cannot serve. The directory does not know instances, so all owner cores are
-/// asked.
+/// The number and one page of the services with instances whose group and name contain the texts of
+/// `name`, in the order of a search. With `unhealthy`, only those with an unhealthy instance or no
+/// enabled one, and first those that cannot serve. The directory does not know instances, so all
+/// owner cores are queried.
 async fn by_health(
     api: &Api,
     name: &Name,

@@ -1,8 +1,7 @@
 //! JSON responses whose size grows with the data. They are encoded one chunk at a time, while they
 //! are sent.
 
-use super::memory::Unsent;
-use super::route::Version;
+use super::unsent::Unsent;
 use super::{Outcome, Refused};
 use bytes::Bytes;
 use futures_lite::{StreamExt, stream};
@@ -85,9 +84,8 @@ impl Document {
         self.text("}")
     }
 
-    /// Without an envelope in v1, with one later.
-    pub fn in_format_of(self, version: Version) -> Self {
-        if version == Version::V1 { self } else { self.in_envelope() }
+    pub fn in_envelope_if(self, has_envelope: bool) -> Self {
+        if has_envelope { self.in_envelope() } else { self }
     }
 
     /// The response. Each chunk that the client reads restarts its `deadline`.

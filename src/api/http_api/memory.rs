@@ -1,55 +1,15 @@
-//! Keeps large requests and responses within the memory budget. A response stays in memory until
-//! its client has read it, and some clients never do.
+//! Keeps large requests and responses within the memory budget.
 
 use super::input::Input;
 use super::operation::{Operation, Pending};
 use super::route::Route;
+use super::unsent::{Unsent, exhausted};
 use super::{Outcome, Refused, Reply, response};
 use futures_lite::future::poll_once;
 use http::Method;
 use nacre_node::jobs;
 use nacre_proto::request::element_bytes_max;
 use nacre_runtime::heap::{self, Reservation};
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-
-/// Unread responses may always take this share of the heap limit, or one response.
-const GUARANTEED_PERCENT: u64 = 6;
-
-/// Beyond that, they may only fill the heap up to this share of its limit. This is below the use at
-/// which state may not grow, so stalled readers do not block registrations.
-const OPPORTUNISTIC_PERCENT: u64 = 60;
-
-/// Bytes of the node's large responses that are not sent yet.
-static UNSENT: AtomicU64 = AtomicU64::new(0);
-
-/// Counts a response as unsent until it is dropped.
-#[derive(Default)]
-pub(super) struct Unsent(u64);
-
-impl Unsent {
-    /// Counts the response with this size if it is large. Fails if there is no memory to keep it.
-    pub fn resize(&mut self, bytes: usize) -> Result<(), Refused> {
-        if bytes <= heap::UNCHECKED_BYTES {
-            return Ok(());
-        }
-        UNSENT.fetch_sub(std::mem::replace(&mut self.0, bytes as u64), Relaxed);
-        let others = UNSENT.fetch_add(self.0, Relaxed);
-        let share = |percent| heap::limit() / 100 * percent;
-        let has_share = others <= share(GUARANTEED_PERCENT)
-            || heap::allocated() <= share(OPPORTUNISTIC_PERCENT);
-        if heap::counted(has_share) && heap::admit(0) { Ok(()) } else { Err(exhausted()) }
-    }
-}
-
-impl Drop for Unsent {
-    fn drop(&mut self) {
-        UNSENT.fetch_sub(self.0, Relaxed);
-    }
-}
-
-fn exhausted() -> Refused {
-    Refused::busy(heap::RESPONSE_REJECTED)
-}
 
 /// Reserves memory for building a response.
 pub(super) fn reserve(bytes: usize) -> Result<Reservation, Refused> {

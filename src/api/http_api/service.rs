@@ -117,7 +117,7 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
             let key = if input.version == Version::V1 { "doms" } else { "services" };
             let document = Document::default().text(format!(r#"{{"count":{count},"{key}":"#));
             let document = document.array(services, |it| Some(it.service().into())).text("}");
-            document.in_format_of(input.version).into_reply(input.patience)
+            document.in_envelope_if(input.version != Version::V1).into_reply(input.patience)
         }
         other => Err(super::unexpected(&other)),
     }

@@ -5,7 +5,7 @@
 //! client may not read are left out; if nothing else remains, the request is denied.
 
 use super::input::Input;
-use super::memory::Unsent;
+use super::unsent::Unsent;
 use super::{Api, Outcome, Refused, identity, unexpected};
 use bytes::{Buf, Bytes};
 use futures_lite::{StreamExt, stream};

@@ -1,5 +1,4 @@
 use super::*;
-use nacre_transport::http1::form;
 use route::Verb;
 use std::net::IpAddr;
 
@@ -218,9 +217,10 @@ fn parameters_of_query_form_and_parts() {
         let head = head(query, &[]);
         let body = bytes::Bytes::from_static(body.as_bytes());
         let mut files = Vec::new();
-        let form = parameters(&head, &table::ROWS[0], kind, &body, &mut files)?;
+        let form = parameters(&head, &table::ROWS[0], kind, &body, &mut files);
+        let form = futures_lite::future::block_on(form).map_err(|refused| refused.text)?;
         let pairs = form.iter().map(|(name, value)| format!("{name}={value}"));
-        Ok((pairs.collect::<Vec<_>>(), files.len()))
+        Ok::<_, std::borrow::Cow<'static, str>>((pairs.collect::<Vec<_>>(), files.len()))
     };
     let pairs = |pairs: &[&str]| pairs.iter().map(|pair| (*pair).to_owned()).collect::<Vec<_>>();
     let form = "application/x-www-form-urlencoded; charset=GBK";
@@ -231,8 +231,8 @@ fn parameters_of_query_form_and_parts() {
                  Content-Disposition: form-data; name=\"file\"; filename=\"f\"\r\n\r\n3\r\n--x--";
     let multipart = "multipart/form-data; boundary=x";
     assert_eq!(of("a=1", multipart, parts), Ok((pairs(&["a=1", "b=2"]), 1)));
-    assert!(matches!(of("a=%", "", ""), Err(form::Malformed::Value(name, _)) if name == "a"));
-    assert!(matches!(of("", multipart, "--x"), Err(form::Malformed::Multipart(_))));
+    assert!(of("a=%", "", "").unwrap_err().starts_with("parameter 'a' has a %"));
+    assert!(of("", multipart, "--x").unwrap_err().starts_with("the multipart body has"));
 }
 
 /// Maximum size of a response's future: hyper moves it before the first poll, and a held poll keeps

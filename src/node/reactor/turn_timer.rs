@@ -1,6 +1,6 @@
 //! Measures the CPU time of a core's turns, including the tasks that run between them.
 
-use nacre_runtime::clock::thread_cpu_us;
+use nacre_runtime::process::cpu_time::thread_cpu_us;
 
 /// Reading the CPU clock is a system call, so it happens at most this often. A measurement may
 /// therefore include this much of the preceding turns.

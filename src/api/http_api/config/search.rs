@@ -319,7 +319,8 @@ pub async fn of_namespace(api: &Api, input: &Input<'_>) -> Answered {
             _ => shown::info(name, &tenant, formal, false),
         })
     };
-    Ok(Document::default().array(all, item).in_format_of(version).into_reply(input.patience)?)
+    let document = Document::default().array(all, item).in_envelope_if(version != Version::V1);
+    Ok(document.into_reply(input.patience)?)
 }
 
 /// Removes configs by their row ids. If one of them is not a user's, or the user lacks the right

@@ -2,7 +2,7 @@
 
 use super::instance::truncate_digest;
 use super::pace::pace;
-use crate::http_api::memory::Unsent;
+use crate::http_api::unsent::Unsent;
 use bytes::Bytes;
 use nacre_shards::message::answer::Refused;
 use sha2::{Digest, Sha256};
