@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures_lite::{StreamExt, stream};
 use nacre_proto::json;
 use nacre_runtime::executor::cooperate;
-use nacre_transport::http1::{DeadlineExtension, StatusCode, limits, reply};
+use nacre_transport::http1::{DeadlineExtension, StatusCode, gzip, limits, reply};
 use serde_json::Value;
 use std::collections::VecDeque;
 
@@ -108,7 +108,7 @@ impl Document {
             Some((chunk, (document, unsent, deadline)))
         });
         let chunks = stream::once(first).chain(rest).map(Ok);
-        Ok(reply::in_pieces(StatusCode::OK, "application/json", chunks))
+        Ok(gzip::compressible(reply::in_pieces(StatusCode::OK, "application/json", chunks)))
     }
 
     /// The whole text, encoded in slices.

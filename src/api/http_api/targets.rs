@@ -20,7 +20,7 @@ use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::inspection::{Inspection, InspectionReply, TargetsOf};
 use nacre_shards::naming::host::Host;
-use nacre_transport::http1::{DeadlineExtension, StatusCode, reply};
+use nacre_transport::http1::{DeadlineExtension, StatusCode, gzip, reply};
 use std::collections::BTreeMap;
 
 /// Bytes of one list: some 400,000 instances with a few labels each. A longer one is refused with
@@ -107,7 +107,7 @@ pub(super) async fn list(api: &Api, whose: Whose, input: &Input<'_>) -> Outcome 
         deadline.iter().for_each(DeadlineExtension::goes_on);
         cooperate().map(|()| Ok(chunk))
     });
-    Ok(reply::in_pieces(StatusCode::OK, CONTENT_TYPE, chunks))
+    Ok(gzip::compressible(reply::in_pieces(StatusCode::OK, CONTENT_TYPE, chunks)))
 }
 
 fn may_read(api: &Api, input: &Input<'_>, service: &ServiceKey) -> bool {

@@ -16,16 +16,24 @@ const WHOLE_BYTES_MAX: usize = 256 << 10;
 /// Bytes that are compressed in one step of a streamed body.
 const STEP_BYTES: usize = 32 << 10;
 
+#[derive(Clone)]
+struct Compressible;
+
+/// Lets a streamed response be compressed. Others, such as archives, are sent as they are.
+pub fn compressible(mut reply: Reply) -> Reply {
+    reply.extensions_mut().insert(Compressible);
+    reply
+}
+
 /// Compresses a long response if `accept-encoding` allows gzip. Short ones are not worth it: a list
 /// of ten instances is 4 KiB, and compressing it would cost more than the rest of the request.
 pub fn compressed(mut reply: Reply, accepts: Option<&str>) -> Reply {
-    let (length, is_streamed) = (reply.body().bytes().len(), reply.body().is_streamed());
-    if length < GZIP_BYTES_MIN && !is_streamed || !accepts.is_some_and(allows_gzip) {
-        return reply;
-    }
-    let is_archive = |kind: &HeaderValue| kind == "application/octet-stream";
-    if reply.headers().contains_key(header::CONTENT_ENCODING)
-        || is_streamed && reply.headers().get(header::CONTENT_TYPE).is_some_and(is_archive)
+    let length = reply.body().bytes().len();
+    let is_streamed =
+        reply.body().is_streamed() && reply.extensions().get::<Compressible>().is_some();
+    if length < GZIP_BYTES_MIN && !is_streamed
+        || !accepts.is_some_and(allows_gzip)
+        || reply.headers().contains_key(header::CONTENT_ENCODING)
     {
         return reply;
     }
