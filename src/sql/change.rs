@@ -17,7 +17,6 @@ use nacre_shards::durable::capacity::Capacity;
 use nacre_shards::durable::command::{CapacityDraft, Command, Scope, Sizes};
 use nacre_shards::durable::namespace::Namespace;
 use nacre_shards::durable::stored::{Counted, Scratch, StoredRow, Verdict};
-use nacre_shards::key::ConfigKey;
 
 /// What a transaction has done.
 pub struct Done {
@@ -62,18 +61,6 @@ pub fn run(
     command: &Command<'_>,
 ) -> Result<Done, WriteError> {
     transaction(session, |session| change(session, scratch, tenants, command))
-}
-
-/// Completes another server's stop of a gray release, and returns the config's remaining rows.
-///
-/// # Errors
-/// See [`WriteError`].
-pub fn drop_stopped_grays(
-    session: &mut dyn Session,
-    tenants: Tenants,
-    key: &ConfigKey,
-) -> Result<Entry, WriteError> {
-    transaction(session, |session| configs::drop_stopped_grays(session, tenants, key))
 }
 
 fn transaction<T>(

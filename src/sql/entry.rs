@@ -216,8 +216,8 @@ impl Entry {
                 ),
                 Some(gray) => format!(
                     "config_info_gray id {id} is not served: another server stopped the gray \
-                     release {gray} of {config}, and removing its row under tenant_id '{tenant}' \
-                     failed; stop the release here"
+                     release {gray} of {config} but left this row under tenant_id '{tenant}'; \
+                     stop the release here"
                 ),
             });
         }

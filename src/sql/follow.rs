@@ -9,7 +9,6 @@
 mod verify;
 
 use super::change;
-use super::change::WriteError;
 use super::emptied::{EmptiedTables, Occupancy};
 use super::entry::{Entry, Slot};
 use super::limits::{
@@ -308,7 +307,7 @@ impl Follower {
         key: &ConfigKey,
         sink: Sink<'_>,
     ) -> Result<(), Failure> {
-        let mut entry = match Entry::read(session, self.tenants, key, false) {
+        let entry = match Entry::read(session, self.tenants, key, false) {
             Err(Failure::Refused(reason)) => {
                 let problem = format!("{} cannot be read: {reason}", label(key));
                 self.config_problems.insert(key.clone(), problem);
@@ -316,16 +315,6 @@ impl Follower {
             }
             entry => entry?,
         };
-        if entry.leftovers.iter().any(|slot| slot.gray.is_some()) {
-            match change::drop_stopped_grays(session, self.tenants, key) {
-                Ok(remaining) => entry = remaining,
-                Err(WriteError::Not(Failure::Lost(reason)) | WriteError::Unknown(reason)) => {
-                    return Err(Failure::Lost(reason));
-                }
-                // The row stays hidden, and is reported as a problem.
-                Err(WriteError::Not(_)) => {}
-            }
-        }
         sink(vec![self.observe(&entry)]);
         Ok(())
     }

@@ -1,9 +1,8 @@
 //! Recognizes the row that a server leaves behind when it deletes a config of the default namespace
 //! under only one of its two names, as Nacos 2 does.
 //!
-//! Such a row is hidden and reported, and the next write of the config deletes it. That of a gray
-//! release is deleted immediately. The decision depends on the tables alone, so all nodes agree,
-//! before and after a restart.
+//! Such a row is hidden and reported, and the next write of the config deletes it. The decision
+//! depends on the tables alone, so all nodes agree, before and after a restart.
 
 use super::rows::Origin;
 

@@ -186,12 +186,6 @@ pub fn the_default_namespace_has_two_names(engine: &mut Engine) {
     assert_eq!(publish_with(&both, "betaIps: 127.0.0.1", "dataId=beta&content=b").text(), "true");
     nacos::remove_beta(engine, "", "beta");
     sees(&both, "beta", None);
-    published(&both, "kept", "formal");
-    assert_eq!(publish_with(&both, "betaIps: 127.0.0.1", "dataId=kept&content=b").text(), "true");
-    nacos::remove_beta(engine, "", "kept");
-    sees(&both, "kept", Some("formal"));
-    assert!(engine.sql("SELECT id FROM config_info_gray").is_empty(), "no release can return");
-    until("a stopped release is no problem", || status_code(&both) == Some(0));
     let own = node(engine, &["nacos.config.namespace.compatible.mode=false"]);
     nacos::add(engine, "", "unseen", "one");
     sees(&both, "unseen", Some("one"));

@@ -85,20 +85,6 @@ pub fn change(
     Ok(Done { entries: vec![Entry::read(session, tenants, &key, false)?], ..done })
 }
 
-/// Deletes the rows that another server left behind when it stopped a gray release. Returns the
-/// remaining rows.
-pub fn drop_stopped_grays(
-    session: &mut dyn Session,
-    tenants: Tenants,
-    key: &ConfigKey,
-) -> Result<Entry, Failure> {
-    let mut there = Entry::read(session, tenants, key, true)?;
-    there.leftovers.retain(|slot| slot.gray.is_some());
-    let name = key.name();
-    Writer { session, tenants, name, history: Vec::new(), tables: None }.drop_leftovers(&there)?;
-    Entry::read(session, tenants, key, false)
-}
-
 pub fn count(
     session: &mut dyn Session,
     tenants: Tenants,
