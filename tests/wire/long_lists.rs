@@ -9,9 +9,9 @@ use nacre_testkit::server::{DATA_LIMIT, Directory, Server};
 use serde_json::{Value, json};
 use std::io::Read;
 
-/// Publishes configs in batches of a thousand.
-fn publish_many(server: &Server, token: &str, (namespace, group): (&str, &str), batches: usize) {
-    for batch in 0..batches {
+/// Publishes a thousand configs, and returns the HTTP status.
+fn publish_batch(server: &Server, token: &str, scope: (&str, &str), batch: usize) -> u16 {
+    let (namespace, group) = scope;
         let item = |number| {
             json!({
                 "action": "publish", "groupName": group, "baseMd5": "", "content": "key: value",
@@ -21,7 +21,12 @@ fn publish_many(server: &Server, token: &str, (namespace, group): (&str, &str), 
         let body = json!({ "items": (0..1_000).map(item).collect::<Value>() }).to_string();
         let target = format!("/nacos/v3/admin/cs/config/batch?namespaceId={namespace}");
         let request = request(server, "POST", &target).header("accessToken", token);
-        request.header("content-type", "application/json").body(body).send_ok();
+        request.header("content-type", "application/json").body(body).send().status
+}
+
+fn publish_many(server: &Server, token: &str, scope: (&str, &str), batches: usize) {
+    for batch in 0..batches {
+        assert_eq!(publish_batch(server, token, scope, batch), 200);
     }
 }
 
@@ -37,11 +42,13 @@ fn register_unhealthy(client: &Client, token: &str, (namespace, group): (&str, &
 fn a_small_node_lists_all_its_configs() {
     let limit = [(DATA_LIMIT, "134217728")];
     let server = Server::start_in(Directory::new("lists"), &["-D", "nacre.shards=1"], &limit);
-    publish_many(&server, "", ("public", "g"), 40);
+    let mut statuses = (0..200).map(|batch| publish_batch(&server, "", ("public", "g"), batch));
+    let batches = statuses.position(|status| status == 503).expect("the budget is exhausted");
+    assert!(batches >= 25, "{batches}");
     let target = "/nacos/v3/console/cs/history/configs?namespaceId=public";
     let plain = send_ok(&server, "GET", target);
     assert_eq!(plain.header("transfer-encoding"), Some("chunked"));
-    assert_eq!(plain.data().as_array().map(Vec::len), Some(40_000));
+    assert_eq!(plain.data().as_array().map(Vec::len), Some(batches * 1_000));
     let compressed = request(&server, "GET", target).header("accept-encoding", "gzip").send_ok();
     let mut text = Vec::new();
     flate2::read::GzDecoder::new(&compressed.body[..]).read_to_end(&mut text).unwrap();

@@ -176,6 +176,11 @@ pub fn mark_unmarked(list: &mut [Instance], records: &Records, side: &str, now_m
     }
 }
 
+/// The addresses of the instances that are not mirrors.
+pub fn client_addresses(list: &[Instance]) -> HashSet<Place> {
+    list.iter().filter(|it| !is_copy(it)).map(Instance::place).collect()
+}
+
 /// The steps after which `listed` has a copy of each original, and no other copies.
 pub fn steps<'a>(
     originals: impl Iterator<Item = &'a Instance>,
@@ -184,7 +189,7 @@ pub fn steps<'a>(
     side: &str,
     now_ms: u64,
 ) -> Vec<Step> {
-    let others: HashSet<_> = listed.iter().filter(|it| !is_copy(it)).map(Instance::place).collect();
+    let others = client_addresses(listed);
     let mut copies = by_place(listed);
     let mut steps = Vec::new();
     // A client that is on both sides needs no copy.

@@ -430,6 +430,7 @@ impl<'a> Instances<'a> {
         if self.is_read_only {
             return (changes, 0);
         }
+        self.drop_outdated(&mut steps, now_ms);
         let ends = &self.ends;
         let results = parallel::each(&steps, self.jobs, |(to, name, step)| {
             execute([ends[1 - *to].side, ends[*to].side], SIDE_NAMES[*to], name, step)
@@ -449,6 +450,38 @@ impl<'a> Instances<'a> {
             }
         }
         (changes, refused)
+    }
+
+    /// Reads the affected services again, and drops the steps for addresses at which a client has
+    /// registered since the round began. An HTTP client and a mirror share one entry, so such a
+    /// step would replace or remove the client's instance.
+    fn drop_outdated(&mut self, steps: &mut Vec<(usize, &ServiceName, Step)>, now_ms: u64) {
+        let replaces = |step: &Step| matches!(step, Step::Register { .. } | Step::Remove(_));
+        let affected = steps.iter().filter(|(.., step)| replaces(step));
+        let affected: BTreeSet<_> = affected.map(|(to, name, _)| (*to, *name)).collect();
+        let affected = Vec::from_iter(affected);
+        let ends = &self.ends;
+        let lists = parallel::each(&affected, self.jobs, |(to, name)| ends[*to].side.instances(name));
+        let mut clients = HashMap::new();
+        for ((to, name), list) in affected.into_iter().zip(lists) {
+            let mut list = match list {
+                Ok(list) => list,
+                Err(fault) if fault.is_absent() => Vec::new(),
+                Err(fault) => {
+                    self.failures
+                        .push(format!("service {name} on the {} server: {fault}", SIDE_NAMES[to]));
+                    continue;
+                }
+            };
+            if let Some(records) = ends[to].records.get(name) {
+                copies::mark_unmarked(&mut list, records, SIDE_NAMES[to], now_ms);
+            }
+            clients.insert((to, name), copies::client_addresses(&list));
+        }
+        steps.retain(|(to, name, step)| {
+            let is_free = |used: &HashSet<_>| !used.contains(&step.instance().place());
+            !replaces(step) || clients.get(&(*to, *name)).is_some_and(is_free)
+        });
     }
 }
 
