@@ -10,7 +10,7 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub const MCP_INDEX_GROUP: &str = "mcp-server-versions";
-pub const MCP_SERVICE_GROUP: &str = "mcp-endpoints";
+pub use nacre_shards::config::class::MCP_SERVICE_GROUP;
 const AGENT_INDEX_GROUP: &str = "agent";
 
 /// Why no resource is copied if the records of a server cannot be read.

@@ -204,3 +204,30 @@ fn a_fuzzy_watch_does_not_name_the_private_prompts_of_others() {
     publish("open-2", "PUBLIC");
     receive("open-2", "CONFIG_CHANGED");
 }
+
+#[test]
+fn the_naming_routes_hide_the_endpoints_of_a_private_mcp_server() {
+    let (node, all) = (shared(), [("endpoints:*:*", "rw")]);
+    let (owner, other) = (node.user(0, "mcp-owner", &all), node.user(0, "mcp-other", &all));
+    let (namespace, group) = (("namespaceId", "endpoints"), ("groupName", "mcp-endpoints"));
+    let server = crate::ai::mcp::server("hidden", "1", "mcp-sse").to_string();
+    let endpoint = r#"{"type":"DIRECT","data":{"address":"127.0.0.1","port":"4711"}}"#;
+    let fields = [namespace, ("serverSpecification", &server), ("endpointSpecification", endpoint)];
+    owner.post("/v3/client/ai/mcp", &fields).data();
+    let service = [namespace, group, ("serviceName", "hidden::1")];
+    let instance = [&service[..], &[("ip", "127.0.0.1"), ("port", "1"), ("ephemeral", "false")]];
+    let page = [namespace, ("pageNo", "1"), ("pageSize", "9"), ("withInstances", "true")];
+    let access = |http: &Http| {
+        let reveals = |path, fields: Fields<'_>| http.get(path, fields).text().contains("hidden::");
+        [
+            http.get("/v1/ns/instance/list", &service).text().contains("4711"),
+            reveals("/v1/ns/service/list", &[&page[..], &[group]].concat()),
+            reveals("/v3/admin/ns/service/list", &page),
+            http.post("/v1/ns/instance", &instance.concat()).status == 200,
+        ]
+    };
+    assert_eq!(access(&other), [true; 4]);
+    let scope = [namespace, ("mcpName", "hidden"), ("scope", "PRIVATE")];
+    owner.put("/v3/admin/ai/mcp/scope", &scope).data();
+    assert_eq!([&other, &owner].map(access), [[false; 4], [true; 4]]);
+}

@@ -12,16 +12,16 @@ use std::io::Read;
 /// Publishes a thousand configs, and returns the HTTP status.
 fn publish_batch(server: &Server, token: &str, scope: (&str, &str), batch: usize) -> u16 {
     let (namespace, group) = scope;
-        let item = |number| {
-            json!({
-                "action": "publish", "groupName": group, "baseMd5": "", "content": "key: value",
-                "dataId": format!("org.example.Service{batch}x{number}.yaml"),
-            })
-        };
-        let body = json!({ "items": (0..1_000).map(item).collect::<Value>() }).to_string();
-        let target = format!("/nacos/v3/admin/cs/config/batch?namespaceId={namespace}");
-        let request = request(server, "POST", &target).header("accessToken", token);
-        request.header("content-type", "application/json").body(body).send().status
+    let item = |number| {
+        json!({
+            "action": "publish", "groupName": group, "baseMd5": "", "content": "key: value",
+            "dataId": format!("org.example.Service{batch}x{number}.yaml"),
+        })
+    };
+    let body = json!({ "items": (0..1_000).map(item).collect::<Value>() }).to_string();
+    let target = format!("/nacos/v3/admin/cs/config/batch?namespaceId={namespace}");
+    let request = request(server, "POST", &target).header("accessToken", token);
+    request.header("content-type", "application/json").body(body).send().status
 }
 
 fn publish_many(server: &Server, token: &str, scope: (&str, &str), batches: usize) {

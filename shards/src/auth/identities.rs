@@ -216,6 +216,11 @@ impl Identities {
         self.private.contains(name)
     }
 
+    /// Whether a resource belongs to another user's private AI resource.
+    pub fn is_hidden(&self, user: &Subject, resource: &Resource<'_>) -> bool {
+        self.private.hides(resource, &user.name) && !self.is_administrator(user)
+    }
+
     /// The configs of other users' private resources in a namespace, if there are any.
     pub fn hidden_configs(&self, who: &Subject, namespace: &str) -> Option<HiddenConfigs> {
         self.private.hidden_from(namespace, &who.name).filter(|_| !self.is_administrator(who))

@@ -1,4 +1,4 @@
-//! The configs that hold private AI resources, which no permission opens to other users.
+//! The configs and services of private AI resources, which no permission opens to other users.
 
 use super::resource::{Kind, Resource};
 use crate::key::{ConfigName, PUBLIC};
@@ -25,9 +25,10 @@ impl DataIds {
     }
 }
 
-/// Configs of one group that belong to a private resource.
+/// Configs or services of one group that belong to a private resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Claim {
+    pub kind: Kind,
     pub group: Arc<str>,
     pub data_ids: DataIds,
     /// Empty if the resource has no owner.
@@ -54,21 +55,24 @@ impl PrivateConfigs {
         };
     }
 
-    /// Whether the resource is a config of another user's private resource.
+    /// Whether the resource is a config or service of another user's private resource.
     pub(super) fn hides(&self, resource: &Resource<'_>, user: &str) -> bool {
-        let Resource::Item { namespace, group, kind: Kind::Config, name } = *resource else {
+        let Resource::Item { namespace, group, kind, name } = *resource else {
             return false;
         };
         if self.0.is_empty() {
             return false;
         }
         let namespace = Some(namespace.trim()).filter(|id| !id.is_empty()).unwrap_or(PUBLIC);
-        self.0.get(namespace).is_some_and(|claims| hides(claims, group.trim(), name.trim(), user))
+        let item = (kind, group.trim(), name.trim());
+        self.0.get(namespace).is_some_and(|claims| hides(claims, item, user))
     }
 
     pub(super) fn contains(&self, name: ConfigName<'_>) -> bool {
         let claims = self.0.get(name.namespace).and_then(|claims| claims.get(name.group));
-        claims.is_some_and(|claims| claims.iter().any(|it| it.data_ids.contains(name.data_id)))
+        let covers =
+            |it: &Arc<Claim>| it.kind == Kind::Config && it.data_ids.contains(name.data_id);
+        claims.is_some_and(|claims| claims.iter().any(covers))
     }
 
     pub(super) fn hidden_from(&self, namespace: &str, user: &str) -> Option<HiddenConfigs> {
@@ -76,8 +80,12 @@ impl PrivateConfigs {
     }
 }
 
-fn hides(claims: &Claims, group: &str, data_id: &str, user: &str) -> bool {
-    let is_foreign = |claim: &Arc<Claim>| *claim.owner != *user && claim.data_ids.contains(data_id);
+fn hides(claims: &Claims, (kind, group, name): (Kind, &str, &str), user: &str) -> bool {
+    // The service names of a group are paged by position, so they cannot be filtered.
+    let is_list = kind == Kind::Naming && (name.is_empty() || name.contains('*'));
+    let is_foreign = |claim: &Arc<Claim>| {
+        claim.kind == kind && *claim.owner != *user && (is_list || claim.data_ids.contains(name))
+    };
     claims.get(group).is_some_and(|claims| claims.iter().any(is_foreign))
 }
 
@@ -90,7 +98,7 @@ pub struct HiddenConfigs {
 
 impl HiddenConfigs {
     pub fn contains(&self, group: &str, data_id: &str) -> bool {
-        hides(&self.claims, group, data_id, &self.user)
+        hides(&self.claims, (Kind::Config, group, data_id), &self.user)
     }
 
     /// Whether any config of the group may be hidden.

@@ -1,7 +1,8 @@
 //! What the store knows of the owners of AI resources. `src/ai/README.md` has the record's format.
 
 use crate::auth::private::{Claim, DataIds, PrivateConfigs};
-use crate::config::class::AI_RECORD_GROUP;
+use crate::auth::resource::Kind;
+use crate::config::class::{AI_RECORD_GROUP, MCP_SERVICE_GROUP};
 use crate::config::entry::{Entry, Variant};
 use crate::config::layout;
 use crate::config::md5::Md5;
@@ -103,10 +104,16 @@ fn claims(data_id: &str, record: &Variant) -> Option<Vec<Arc<Claim>>> {
     keys.sort();
     keys.dedup();
     let owner: Arc<str> = record["owner"].as_str().unwrap_or_default().into();
-    let claim = |(group, data_ids): (String, DataIds)| {
-        Arc::new(Claim { group: group.into(), data_ids, owner: owner.clone() })
+    let claim = |kind, group: &str, data_ids| {
+        Arc::new(Claim { kind, group: group.into(), data_ids, owner: owner.clone() })
     };
-    (!keys.is_empty()).then(|| keys.into_iter().map(claim).collect())
+    let mut claims: Vec<_> =
+        keys.into_iter().map(|(group, data_ids)| claim(Kind::Config, &group, data_ids)).collect();
+    if kind == "mcp" && !claims.is_empty() {
+        let services = DataIds::Pattern { prefix: format!("{name}::"), suffix: String::new() };
+        claims.push(claim(Kind::Naming, MCP_SERVICE_GROUP, services));
+    }
+    (!claims.is_empty()).then_some(claims)
 }
 
 fn items(array: &Value) -> &[Value] {

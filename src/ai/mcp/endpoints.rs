@@ -5,9 +5,8 @@ use crate::document::{self, compact, text};
 use crate::record::{Record, Version};
 use crate::store::{FixedService, Instance, Service};
 use crate::{Action, Context, Error, Result, work};
+use nacre_shards::config::class::MCP_SERVICE_GROUP as GROUP;
 use serde_json::{Value, json};
-
-const GROUP: &str = "mcp-endpoints";
 
 /// Marks a service that holds a fixed address.
 const FIXED_METADATA: &[(&str, &str)] = &[("__nacos.ai.mcp.service__", "true")];

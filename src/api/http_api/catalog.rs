@@ -13,6 +13,7 @@ use super::{Api, Outcome, Refused};
 use super::{memory, response};
 use bytes::Bytes;
 use nacre_proto::json;
+use nacre_shards::auth::resource::of_service;
 use nacre_shards::key::{PUBLIC, ServiceKey};
 use nacre_shards::message::answer::{Answer, Reason};
 use nacre_shards::message::call::{Call, Case, Name, Needs, Page};
@@ -68,6 +69,12 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
         (true, Version::V3) => ServiceForm::Whole,
         (true, _) => ServiceForm::Hosts,
     };
+    if let Some(claims) = &input.who {
+        let identities = api.tables.identities().now();
+        let listed = services.len();
+        services.retain(|service| !identities.is_hidden(&claims.user, &of_service(service)));
+        count -= listed - services.len();
+    }
     let shown = shown(api, input, &services, form).await?;
     let bytes = shown.iter().map(|line| line.len() + 1).sum::<usize>() + 2;
     let _room = memory::reserve(bytes)?;

@@ -21,12 +21,14 @@ const BUFFERED_BYTES: usize = 2 * limits::HEAD_BYTES_MAX;
 /// The typical memory of one element of a list of JSON values.
 const VALUE_BYTES: usize = 640;
 
-/// Encodes one element of an array and returns true, or returns false at the end.
-type NextItem = Box<dyn FnMut(&mut Vec<u8>) -> bool>;
+/// Returns the next element of an array.
+type NextItem = Box<dyn FnMut() -> Option<Value>>;
 
 enum Part {
     Text(Bytes),
     Value(Value),
+    /// A long string, and the number of its bytes that were written.
+    String(String, usize),
     /// The remaining elements of an array, and whether one was written.
     Items(NextItem, bool),
     /// The remaining members of an object, and whether one was written.
@@ -39,6 +41,8 @@ pub(super) struct Document {
     parts: VecDeque<Part>,
     /// The estimated memory of the parts.
     held_bytes: usize,
+    /// Elements of arrays may be larger than a chunk, so they are encoded in parts too.
+    has_large_items: bool,
 }
 
 impl Document {
@@ -64,9 +68,7 @@ impl Document {
         let mut items = items.into_iter();
         // An element's strings take a few times its own size.
         self.held_bytes += items.size_hint().0 * size_of::<T>() * 3;
-        let next = move |out: &mut Vec<u8>| {
-            items.find_map(&mut encode).map(|item| write_value(out, &item)).is_some()
-        };
+        let next = move || items.find_map(&mut encode);
         self.parts.extend([Part::Text("[".into()), Part::Items(Box::new(next), false)]);
         self
     }
@@ -75,6 +77,7 @@ impl Document {
     pub fn with_largest_item(mut self, bytes: usize) -> Self {
         // The value, its encoding, and the previous one that is being sent.
         self.held_bytes += 3 * bytes;
+        self.has_large_items = bytes > CHUNK_BYTES;
         self
     }
 
@@ -143,8 +146,7 @@ impl Document {
             Part::Value(Value::Array(items)) => {
                 self.held_bytes += items.len() * VALUE_BYTES;
                 let mut items = items.into_iter();
-                let next =
-                    move |out: &mut _| items.next().map(|it| write_value(out, &it)).is_some();
+                let next = move || items.next();
                 out.push(b'[');
                 self.parts.push_front(Part::Items(Box::new(next), false));
             }
@@ -152,15 +154,25 @@ impl Document {
                 out.push(b'{');
                 self.parts.push_front(Part::Members(members.into_iter(), false));
             }
+            Part::Value(Value::String(text)) if text.len() > CHUNK_BYTES => {
+                out.push(b'"');
+                self.parts.push_front(Part::String(text, 0));
+            }
+            Part::String(text, start) if start == text.len() => out.push(b'"'),
+            Part::String(text, start) => {
+                let end = text.floor_char_boundary(start + CHUNK_BYTES);
+                let quoted = serde_json::to_vec(&text[start..end]).expect("a string is valid JSON");
+                out.extend_from_slice(&quoted[1..quoted.len() - 1]);
+                self.parts.push_front(Part::String(text, end));
+            }
             Part::Value(scalar) => write_value(out, &scalar),
             Part::Items(mut next, has_previous) => {
-                let end = out.len();
+                let Some(item) = next() else { return out.push(b']') };
                 out.extend(has_previous.then_some(b','));
-                if next(out) {
-                    self.parts.push_front(Part::Items(next, true));
-                } else {
-                    out.truncate(end);
-                    out.push(b']');
+                self.parts.push_front(Part::Items(next, true));
+                match self.has_large_items {
+                    true => self.parts.push_front(Part::Value(item)),
+                    false => write_value(out, &item),
                 }
             }
             Part::Members(mut members, has_previous) => {
@@ -199,6 +211,15 @@ mod tests {
         let document = document.array(0..20_001, odd).text(",").array(0..1, odd).text("]");
         let expected = json!([value, (0..20_001).filter_map(odd).collect::<Value>(), []]);
         assert!(run(document.into_bytes()).unwrap().unwrap() == expected.to_string());
+    }
+
+    #[test]
+    fn a_large_element_is_split_into_chunks() {
+        let item = json!({ "content": "é\n\"中".repeat(CHUNK_BYTES) });
+        let document =
+            || Document::default().array([item.clone()], Some).with_largest_item(1 << 20);
+        assert!(document().next_chunk().len() < 3 * CHUNK_BYTES);
+        assert!(run(document().into_bytes()).unwrap().unwrap() == json!([item]).to_string());
     }
 
     #[test]

@@ -461,7 +461,8 @@ impl<'a> Instances<'a> {
         let affected: BTreeSet<_> = affected.map(|(to, name, _)| (*to, *name)).collect();
         let affected = Vec::from_iter(affected);
         let ends = &self.ends;
-        let lists = parallel::each(&affected, self.jobs, |(to, name)| ends[*to].side.instances(name));
+        let lists =
+            parallel::each(&affected, self.jobs, |(to, name)| ends[*to].side.instances(name));
         let mut clients = HashMap::new();
         for ((to, name), list) in affected.into_iter().zip(lists) {
             let mut list = match list {

@@ -220,7 +220,7 @@ pub fn unpack(bytes: &[u8], may_be_old: bool) -> Result<Unpacked, ArchiveError> 
         return Err(ArchiveError::Metadata(why));
     }
     let applications = text_of(OLD_METADATA).transpose()?.unwrap_or_default();
-    let applications = metadata::applications(&applications);
+    let applications = metadata::applications(&applications)?;
     let mut unpacked = Unpacked::default();
     for (path, Entry { name, text }) in entries {
         let named = || parts(&path).ok_or_else(|| NO_CONFIG.to_owned());

@@ -1,7 +1,7 @@
 //! The metadata of an archive's configs: `.metadata.yml`, and the older `.meta.yml`. Both are
 //! written by servers and edited by people.
 
-use super::{ArchiveError, ENTRIES_MAX, Item, METADATA};
+use super::{ArchiveError, ENTRIES_MAX, Item, METADATA, OLD_METADATA};
 use nacre_proto::json;
 use serde::{Deserialize, Deserializer};
 use serde_saphyr::options::DuplicateKeyPolicy;
@@ -157,9 +157,16 @@ pub fn application(item: &Item) -> String {
 }
 
 /// Parses `.meta.yml`: application names by the [`key`] of their config.
-pub fn applications(text: &str) -> HashMap<&str, &str> {
-    let lines = text.split(['\r', '\n']).filter_map(|line| line.split_once('='));
-    lines.map(|(key, name)| (key.trim(), name.trim())).collect()
+///
+/// # Errors
+/// It lists more configs than an archive may have.
+pub fn applications(text: &str) -> Result<HashMap<&str, &str>, ArchiveError> {
+    let lines = || text.split(['\r', '\n']).filter_map(|line| line.split_once('='));
+    if lines().nth(ENTRIES_MAX).is_some() {
+        let reason = format!("{OLD_METADATA} lists more than {ENTRIES_MAX} configs");
+        return Err(ArchiveError::Metadata(reason));
+    }
+    Ok(lines().map(|(key, name)| (key.trim(), name.trim())).collect())
 }
 
 /// The key of a config in `.meta.yml`.
@@ -186,5 +193,16 @@ fn meant(word: &str) -> &'static str {
         "toml" => "toml",
         "unset" => "unset",
         _ => "text",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_overlong_list_of_applications_is_rejected() {
+        assert!(applications(&"g.d.app=a\n".repeat(ENTRIES_MAX)).is_ok());
+        assert!(applications(&"g.d.app=a\n".repeat(ENTRIES_MAX + 1)).is_err());
     }
 }
