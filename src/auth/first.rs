@@ -35,7 +35,7 @@ impl FirstToken {
         let path = data.join(FILE);
         let text = read(&path).unwrap_or_else(|| {
             let secret: [u8; SECRET_BYTES] = rand::random();
-            secret.iter().map(|byte| format!("{byte:02x}")).collect()
+            hex::encode(secret)
         });
         Self { path, text }
     }

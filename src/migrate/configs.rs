@@ -166,10 +166,6 @@ fn may_be_encrypted(name: &Name) -> bool {
     name.data_id.starts_with("cipher-")
 }
 
-pub fn hex(md5: Md5) -> String {
-    String::from_utf8_lossy(&md5.hex()).into_owned()
-}
-
 /// Servers return ids as strings or as numbers.
 fn id(row: &Value) -> String {
     row["id"].as_str().map_or_else(|| row["id"].to_string(), str::to_owned)

@@ -301,11 +301,6 @@ pub fn or_null(text: &str) -> Value {
     if text.is_empty() { Value::Null } else { text.into() }
 }
 
-/// The hexadecimal MD5.
-pub fn hex(md5: Md5) -> String {
-    String::from_utf8_lossy(&md5.hex()).into_owned()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,7 +1,6 @@
 //! The groups and data IDs under which Nacos stores prompts, skills and agent specs.
 
 use sha2::{Digest, Sha256};
-use std::fmt::Write;
 
 pub const PROMPT_INDEX_GROUP: &str = "nacos-ai-prompt";
 
@@ -20,7 +19,7 @@ pub fn group_prefix(kind: &str) -> Option<&'static str> {
 
 /// The group of a version's files.
 pub fn version_group(prefix: &str, name: &str, version: &str) -> String {
-    shorten(prefix, format!("{prefix}{}__{}", hex(name), hex(version)), GROUP_BYTES_MAX)
+    shorten(prefix, format!("{prefix}{}__{}", encode(name), encode(version)), GROUP_BYTES_MAX)
 }
 
 /// The group and data ID of the config that refers to a resource's online versions.
@@ -29,7 +28,7 @@ pub fn index_key(kind: &str, name: &str) -> (String, String) {
         return (PROMPT_INDEX_GROUP.to_owned(), data_id(&format!("{name}.json")));
     }
     let prefix = group_prefix(kind).unwrap_or_default();
-    let name = if is_plain(name) && !name.contains("__") { name.to_owned() } else { hex(name) };
+    let name = if is_plain(name) && !name.contains("__") { name.to_owned() } else { encode(name) };
     (shorten(prefix, format!("{prefix}{name}"), GROUP_BYTES_MAX), format!("{kind}_index.json"))
 }
 
@@ -37,7 +36,7 @@ pub fn index_key(kind: &str, name: &str) -> (String, String) {
 pub fn data_id(path: &str) -> String {
     // The prefix `cipher-` would mark the config as encrypted.
     let is_plain = is_plain(path) && !path.starts_with("cipher-");
-    shorten("", if is_plain { path.to_owned() } else { hex(path) }, DATA_ID_BYTES_MAX)
+    shorten("", if is_plain { path.to_owned() } else { encode(path) }, DATA_ID_BYTES_MAX)
 }
 
 /// `KIND.NAME`: the start of the data IDs of a resource's record and contents.
@@ -45,19 +44,12 @@ pub fn resource_key(kind: &str, name: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
     match name.len() <= 128 && name.bytes().all(is_plain) {
         true => format!("{kind}.{name}"),
-        false => format!("{kind}.sha256:{}", hex_digits(&Sha256::digest(name))),
+        false => format!("{kind}.sha256:{}", hex::encode(Sha256::digest(name))),
     }
 }
 
-pub fn hex_digits(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut digits, byte| {
-        let _ = write!(digits, "{byte:02x}");
-        digits
-    })
-}
-
-fn hex(text: &str) -> String {
-    format!("enc.{}", hex_digits(text.as_bytes()))
+fn encode(text: &str) -> String {
+    format!("enc.{}", hex::encode(text.as_bytes()))
 }
 
 /// Whether the text is valid in a key and cannot be mistaken for an encoded one.
@@ -72,6 +64,6 @@ fn is_plain(text: &str) -> bool {
 fn shorten(prefix: &str, key: String, bytes_max: usize) -> String {
     match key.len() <= bytes_max {
         true => key,
-        false => format!("{prefix}sha256.{}", hex_digits(&Sha256::digest(key))),
+        false => format!("{prefix}sha256.{}", hex::encode(Sha256::digest(key))),
     }
 }

@@ -26,6 +26,11 @@ impl Md5 {
         hex
     }
 
+    /// [`Md5::hex`] as a string.
+    pub fn to_hex(self) -> String {
+        hex::encode(self.0)
+    }
+
     /// Whether `text` is this MD5 in lower-case hex. Upper case does not match.
     pub fn is(self, text: &str) -> bool {
         self.hex() == text.as_bytes()
@@ -52,8 +57,7 @@ fn digit(byte: u8) -> Option<u8> {
 
 /// The MD5 as the client sent it; empty if it has no copy.
 pub(crate) fn md5_of(md5: Option<Md5>) -> String {
-    let hex = md5.map(|md5| md5.hex().to_vec()).unwrap_or_default();
-    String::from_utf8(hex).expect("digits")
+    md5.map(Md5::to_hex).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -152,7 +152,7 @@ impl Manifest {
     }
 
     fn stale_sum(&self) -> Option<String> {
-        self.stale.as_ref().map(|reason| hex(&Sha256::digest(reason)))
+        self.stale.as_ref().map(|reason| hex::encode(Sha256::digest(reason)))
     }
 
     /// The exit code of a command that has written or verified this backup.
@@ -175,12 +175,7 @@ pub(super) fn read_manifest(backup: &Path) -> io::Result<String> {
 
 fn sum(manifest: &Manifest) -> Result<String, serde_json::Error> {
     let known = Manifest { database: None, stale: None, clock: None, ..manifest.clone() };
-    Ok(hex(&Sha256::digest(serde_json::to_vec(&known)?)))
-}
-
-/// Bytes as lower-case hex.
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    Ok(hex::encode(Sha256::digest(serde_json::to_vec(&known)?)))
 }
 
 /// The node's part: sends a description of the backup and then its pieces. `stale` is the reason
@@ -321,7 +316,7 @@ impl BackupWriter {
             families: serde_json::from_value(head["families"].clone()).ok()?,
             pieces: self.pieces,
             bytes: self.bytes,
-            sha256: hex(&std::mem::take(&mut self.sum).finalize()),
+            sha256: hex::encode(std::mem::take(&mut self.sum).finalize()),
             key: self.vault.as_ref().map(|vault| vault.envelope.clone()),
             database: None,
             stale: head["stale"].as_str().map(str::to_owned),

@@ -1,7 +1,7 @@
 //! `nacre restore`: creates a node in a new cluster from a backup. All checksums are compared with
 //! the manifest before anything is written, and the store gets its final name when it is complete.
 
-use super::backup::{self, LENGTH_BYTES, MANIFEST, Manifest, STATE, hex};
+use super::backup::{self, LENGTH_BYTES, MANIFEST, Manifest, STATE};
 use super::reset::{self, Encryption};
 use super::wire::{PIECE_BYTES_MAX, Refusal};
 use bytes::Bytes;
@@ -58,7 +58,7 @@ pub fn verify(backup: &Path, kms: Option<&Kms>) -> Result<(Manifest, Key), Refus
             found.add(record.table as u8, checksum, value.len());
         }
     }
-    let sum = hex(&pieces.sum.finalize());
+    let sum = hex::encode(pieces.sum.finalize());
     if (pieces.count, pieces.bytes, &sum) != (manifest.pieces, manifest.bytes, &manifest.sha256) {
         return Err(wrong(format!(
             "{STATE} has {} bytes in {} chunks with checksum {sum}; {MANIFEST} expects {} bytes \

@@ -96,10 +96,6 @@ fn decided(answer: Answer) -> Outcome<()> {
     }
 }
 
-pub fn hex(md5: Md5) -> String {
-    String::from_utf8_lossy(&md5.hex()).into_owned()
-}
-
 pub async fn publish(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     let request: PublishConfigRequest = super::read_flat(message)?;
     let key = named(request.key)?;

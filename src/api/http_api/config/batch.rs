@@ -192,7 +192,6 @@ pub async fn baselines(api: &Api, input: &Input<'_>) -> Answered {
         Unsupported::ClusterVersion => "clusterVersion",
     });
     let (all, reader) = (all.unwrap_or_default(), Reader::of(api, input));
-    let hex = |md5: Md5| String::from_utf8_lossy(&md5.hex()).into_owned();
     let mut readable = Vec::new();
     for_each(all.baselines.iter(), |(key, baselines)| {
         if reader.may_read_config(key) {

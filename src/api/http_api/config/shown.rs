@@ -38,7 +38,7 @@ pub fn info(name: ConfigName<'_>, tenant: &str, variant: &Variant, with_content:
         "dataId": name.data_id,
         "group": name.group,
         "content": with_content.then(|| encryption::readable(name.data_id, variant)),
-        "md5": hex(variant),
+        "md5": variant.md5.to_hex(),
         "encryptedDataKey": details.encrypted_data_key,
         "tenant": tenant,
         "appName": details.app_name,
@@ -71,7 +71,7 @@ pub fn basic(name: ConfigName<'_>, variant: &Variant) -> Value {
         "namespaceId": name.namespace,
         "groupName": name.group,
         "dataId": name.data_id,
-        "md5": hex(variant),
+        "md5": variant.md5.to_hex(),
         "type": details.config_type,
         "appName": details.app_name,
         "createTime": variant.created_ms,
@@ -135,10 +135,6 @@ pub fn joined(mut into: Value, more: Value) -> Value {
 /// The name and formal variant of a config, if it has one.
 pub fn formal(entry: &Entry) -> Option<(ConfigName<'_>, &Variant)> {
     Some((entry.key.name(), entry.formal.as_ref()?))
-}
-
-fn hex(variant: &Variant) -> String {
-    String::from_utf8_lossy(&variant.md5.hex()).into_owned()
 }
 
 /// A history row, with its content if that was read.
@@ -250,7 +246,7 @@ pub fn side_of(data_id: &str, variant: &Variant) -> Side {
     let details = variant.details();
     Side {
         app: details.app_name.to_owned(),
-        md5: hex(variant),
+        md5: variant.md5.to_hex(),
         content: Some(encryption::readable(data_id, variant).into_owned()),
         key: details.encrypted_data_key.to_owned(),
         is_ciphertext: encryption::is_opaque_variant(data_id, variant),

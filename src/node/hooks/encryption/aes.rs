@@ -25,7 +25,7 @@ const KEY_TEXT_BYTES_MAX: usize = 64;
 
 /// A new data key: random bytes in hex, and that text in Base64.
 pub fn new_key() -> String {
-    STANDARD.encode(to_hex(&rand::random::<[u8; KEY_BYTES]>()))
+    STANDARD.encode(hex::encode(rand::random::<[u8; KEY_BYTES]>()))
 }
 
 /// `None` if the key is not one of this algorithm.
@@ -43,13 +43,13 @@ pub fn encrypt(key: &str, content: &str) -> Option<String> {
             .ok()?
             .encrypt_padded_vec::<Pkcs7>(plain),
     };
-    Some(to_hex(&bytes))
+    Some(hex::encode(bytes))
 }
 
 /// `None` if the content was not encrypted with this key.
 pub fn decrypt(key: &str, content: &str) -> Option<String> {
     let (key, vector) = parts(key)?;
-    let bytes = from_hex(content)?;
+    let bytes = hex::decode(content).ok()?;
     let plain = match key.len() {
         16 => Decryptor::<Aes128>::new_from_slices(&key, &vector)
             .ok()?
@@ -71,24 +71,9 @@ fn parts(key: &str) -> Option<(Vec<u8>, [u8; VECTOR_BYTES])> {
     if text.len() > KEY_TEXT_BYTES_MAX {
         return None;
     }
-    let bytes = from_hex(std::str::from_utf8(&text).ok()?)?;
+    let bytes = hex::decode(text).ok()?;
     let vector = text.first_chunk::<VECTOR_BYTES>()?;
     matches!(bytes.len(), 16 | 24 | 32).then_some((bytes, *vector))
-}
-
-fn to_hex(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    let digit = |half: u8| char::from(DIGITS[usize::from(half)]);
-    bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect()
-}
-
-fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let digit = |byte: u8| char::from(byte).to_digit(16).map(|digit| digit as u8);
-    let (pairs, rest) = text.as_bytes().as_chunks::<2>();
-    if !rest.is_empty() {
-        return None;
-    }
-    pairs.iter().map(|[high, low]| Some(digit(*high)? << 4 | digit(*low)?)).collect()
 }
 
 #[cfg(test)]
