@@ -1,10 +1,10 @@
 //! Bodies of long polls: the configs that a client has, and those that changed (`http-api.md` 2.3).
 
 /// Separates the words of a record.
-const WORD: char = '\u{2}';
+pub const WORD: char = '\u{2}';
 
 /// Ends a record.
-const LINE: char = '\u{1}';
+pub const LINE: char = '\u{1}';
 
 /// Maximum number of records of a poll: Nacos' own limit.
 pub const RECORDS_MAX: usize = 10_000;

@@ -6,9 +6,7 @@ use nacre_shards::budget::quota::AI_CLIENTS_NAMESPACE;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-/// The default namespace, as 3.x and the naming of all versions call it. Configs of 1.x and 2.x
-/// have a blank one instead.
-pub const PUBLIC: &str = "public";
+pub use nacre_shards::key::PUBLIC;
 
 const LOGIN: Paths<'static> = Paths { first: "/v1/auth/users/login", third: "/v3/auth/user/login" };
 

@@ -123,16 +123,9 @@ impl StateDirectory {
     /// # Errors
     /// It cannot be written.
     pub fn replace(&self, name: &str, bytes: &[u8]) -> Result<(), StateError> {
-        let (path, next) = (self.0.join(name), self.0.join(format!("{name}.next")));
-        let write = || {
-            let mut file = append_to(&next)?;
-            file.set_len(0)?;
-            file.write_all(bytes)?;
-            file.sync_data()?;
-            fs::rename(&next, &path)?;
-            File::open(&self.0)?.sync_all()
-        };
-        write().map_err(|error| StateError::new(&path, error))
+        let path = self.0.join(name);
+        nacre_runtime::file::write_atomic(&path, bytes)
+            .map_err(|error| StateError::new(&path, error))
     }
 
     /// Appends to a file durably.

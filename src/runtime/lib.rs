@@ -7,6 +7,7 @@ pub mod clock;
 pub mod engine;
 pub mod escape;
 pub mod executor;
+pub mod file;
 pub mod heap;
 pub mod panic;
 pub mod process;

@@ -4,10 +4,8 @@ use super::{Module, Reader, Settings, Sources};
 use crate::settings::keys::{self, Key};
 use nacre_kubernetes::{Access, BY_SETTINGS, Export, Import, Namespaces, Rules};
 use nacre_shards::key::DEFAULT_GROUP;
+use nacre_shards::naming::labels::LABEL_BYTES_MAX;
 use std::path::Path;
-
-/// The longest value of a label.
-const LABEL_BYTES_MAX: usize = 63;
 
 /// `None` if nothing comes from there or goes there.
 pub(super) fn read(

@@ -63,9 +63,7 @@ pub fn members(server: &AddressServer, data: &Path) -> Result<(String, bool), Fe
 /// # Errors
 /// It cannot be written.
 pub fn keep(list: &str, data: &Path) -> io::Result<()> {
-    let part = data.join(format!("{KEPT}.part"));
-    fs::write(&part, list)?;
-    fs::rename(part, data.join(KEPT))
+    nacre_runtime::file::write_atomic(&data.join(KEPT), list.as_bytes())
 }
 
 fn fetch(server: &AddressServer) -> Result<String, FetchError> {

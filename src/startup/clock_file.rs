@@ -10,6 +10,7 @@
 use nacre_api::local_admin::restore::CLOCK_FILE as FILE;
 use nacre_runtime::clock::unix_time::{CLOCK_JUMP_MS, Moved};
 use nacre_runtime::clock::{ClockKeeper, EarlierRuns, Epoch};
+use nacre_runtime::file::FILE_MODE;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read};
@@ -18,8 +19,6 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
-
-const FILE_MODE: u32 = 0o600;
 
 /// Length of the file's text, padded with spaces. It fits into one sector and is overwritten in
 /// place, so it needs no new space on a full disk.

@@ -154,7 +154,7 @@ fn encrypt_text(data: &Path, name: &str, texts: &SmallFileCipher) -> io::Result<
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => return Ok(()),
     };
-    raft::files::replace(&path, &texts.sealed(name, text)?)
+    nacre_runtime::file::write_atomic(&path, &texts.sealed(name, text)?)
 }
 
 /// Follows the key service until the sender is dropped.

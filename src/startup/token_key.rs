@@ -10,10 +10,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use nacre_auth::keys::Keys;
 use nacre_runtime::clock::{Clock, Epoch};
+use nacre_runtime::file::write_atomic;
 use nacre_shards::auth::identities::SigningKey;
 use nacre_shards::config::table::Tables;
 use nacre_storage::at_rest::SmallFileCipher;
-use nacre_storage::raft::files::replace;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -128,7 +128,7 @@ impl KeyFiles {
         }
         let text = STANDARD.encode(&key.as_ref().expect("looked at above").0);
         let sealed = self.texts.sealed(FILE, text.into_bytes());
-        match sealed.and_then(|sealed| replace(&self.own, &sealed)) {
+        match sealed.and_then(|sealed| write_atomic(&self.own, &sealed)) {
             Ok(()) => self.written = key,
             Err(error) => {
                 tracing::warn!(
@@ -155,7 +155,7 @@ mod tests {
         let kept = |folder: &Path| super::kept(folder, &texts);
         assert_eq!(kept(&folder), None);
         for key in [[7; 64], [8; 64]] {
-            replace(&folder.join(FILE), STANDARD.encode(key).as_bytes()).unwrap();
+            write_atomic(&folder.join(FILE), STANDARD.encode(key).as_bytes()).unwrap();
             assert_eq!(kept(&folder), Some(key.to_vec()));
         }
         let mode = fs::metadata(folder.join(FILE)).unwrap().permissions().mode();

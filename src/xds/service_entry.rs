@@ -13,11 +13,10 @@ use nacre_proto::xds::istio::{
 };
 use nacre_shards::config::md5::Md5;
 use nacre_shards::key::{DEFAULT_GROUP, ServiceKey};
+use nacre_shards::naming::labels::LABEL_BYTES_MAX;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::rc::Rc;
 
-/// The longest label of a host's name, and the longest name.
-const LABEL_BYTES_MAX: usize = 63;
 const HOST_BYTES_MAX: usize = 253;
 
 /// The entry alone, and wrapped.

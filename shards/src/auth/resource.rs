@@ -1,6 +1,6 @@
 //! The resource that a request accesses, and the stored permissions that cover it (`auth.md` 3).
 
-use crate::key::{ConfigKey, DEFAULT_GROUP, ServiceKey};
+use crate::key::{ConfigKey, DEFAULT_GROUP, PUBLIC, ServiceKey};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Action {
@@ -39,9 +39,6 @@ pub enum Resource<'a> {
 
 /// Resources for administrators only, whatever permissions a user has.
 const CONSOLE_PREFIX: &str = "console/";
-
-/// The namespace of requests without one, and of permissions written by Nacos 1.x and 2.x.
-const PUBLIC: &str = "public";
 
 /// Stands for all groups or names.
 const ALL: &str = "*";

@@ -5,7 +5,7 @@ use sha2::{Digest, Sha256};
 pub const PROMPT_INDEX_GROUP: &str = "nacos-ai-prompt";
 
 const GROUP_BYTES_MAX: usize = 128;
-const DATA_ID_BYTES_MAX: usize = 255;
+pub const DATA_ID_BYTES_MAX: usize = 255;
 
 /// The start of the groups of a type of resource, if their names encode the resource.
 pub fn group_prefix(kind: &str) -> Option<&'static str> {

@@ -19,12 +19,11 @@ use bytes::Bytes;
 use nacre_proto::code::{Code, RESULT_FAIL};
 use nacre_proto::json;
 use nacre_proto::quirks::Quirks;
+use nacre_proto::request::ERROR_RESPONSE;
 use nacre_proto::request::Kind;
 use std::borrow::Cow;
 
 const INVALID: i32 = Code::InvalidParam.number();
-
-const ERROR_RESPONSE: &str = "ErrorResponse";
 
 // The messages whose shared part is a `ServiceInfo`.
 const QUERY_RESPONSE: &str = "QueryServiceResponse";

@@ -5,6 +5,7 @@ use crate::document::{self, date, items, parse_date, text};
 use crate::record::{Record, Version};
 use crate::store::{File, Key, Store};
 use crate::{Error, Result};
+use nacre_shards::config::layout::DATA_ID_BYTES_MAX;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -12,7 +13,6 @@ const INDEX_GROUP: &str = "agent";
 const CARD_GROUP: &str = "agent-version";
 
 const ENCODED_PREFIX: &str = "____:";
-const DATA_ID_BYTES_MAX: usize = 255;
 
 /// A name as part of a data ID or service name: `Nacos Agent` becomes `____:Nacos_032Agent`.
 pub fn encode(name: &str) -> String {

@@ -10,6 +10,8 @@ use super::staleness;
 use super::wire::{Answered, Out, Refusal, Sink};
 use super::{display, labels};
 use nacre_node::reactor::replica::Replica;
+pub(super) use nacre_runtime::file::DIRECTORY_MODE;
+use nacre_runtime::file::FILE_MODE;
 use nacre_storage::at_rest::{Envelope, Kms, Vault};
 use nacre_storage::raft::encoding::{self, Totals};
 use nacre_storage::raft::{FOLDER, Fault, Group};
@@ -40,10 +42,6 @@ pub(super) const MANIFEST_BYTES_MAX: u64 = 1 << 20;
 
 /// Bytes of the length before each piece.
 pub const LENGTH_BYTES: usize = 4;
-
-/// The files contain password hashes and the token key, so only the owner may read them.
-const FILE_MODE: u32 = 0o600;
-pub(super) const FOLDER_MODE: u32 = 0o700;
 
 /// Describes a backup.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -259,7 +257,7 @@ impl BackupWriter {
         let draft = target.with_file_name(draft);
         // A killed process with the same pid may have left one.
         let _ = fs::remove_dir_all(&draft);
-        DirBuilder::new().recursive(true).mode(FOLDER_MODE).create(&draft).map_err(cannot)?;
+        DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(&draft).map_err(cannot)?;
         let file = new_file(&draft.join(STATE)).map_err(cannot)?;
         let (sum, target) = (Sha256::new(), target.to_owned());
         let (head, pieces, bytes, is_done) = (None, 0, 0, false);

@@ -1,7 +1,7 @@
 //! `nacre cluster reset`: sets the data of a stopped node aside, so that it joins its cluster as a
 //! new member. Nothing is deleted, and no shell is needed, which the container image lacks.
 
-use super::backup::FOLDER_MODE;
+use super::backup::DIRECTORY_MODE;
 use super::restore::DRAFT;
 use super::wire::Refusal;
 use nacre_storage::at_rest::{Envelope, Kms, Vault};
@@ -112,7 +112,7 @@ pub(super) fn set_aside(data: &Path, more: &[&str], now_ms: u64) -> io::Result<O
         return Ok(None);
     }
     let target = data.join(format!("{REPLACED}{now_ms}"));
-    DirBuilder::new().mode(FOLDER_MODE).create(&target)?;
+    DirBuilder::new().mode(DIRECTORY_MODE).create(&target)?;
     for name in entries {
         fs::rename(data.join(name), target.join(name))?;
     }

@@ -8,6 +8,7 @@ use crate::configs::{Listing, Name, hex};
 use crate::http::{Fault, Method};
 use crate::parallel;
 use crate::side::{PUBLIC, Side};
+use nacre_proto::long_poll::{LINE, WORD};
 use nacre_shards::config::md5::Md5;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -16,10 +17,6 @@ const LISTENED_MAX: usize = 3_000;
 
 /// Configs of one namespace: some 200 bytes of memory each.
 const CONFIGS_MAX: u64 = 1_000_000;
-
-/// Separators of the listening request.
-const WORD: char = '\u{2}';
-const LINE: char = '\u{1}';
 
 /// The md5 of each config of one server, by namespace.
 pub struct Scanner<'a> {

@@ -3,7 +3,7 @@
 
 use super::{Limits, Point, Rule};
 use nacre_runtime::executor::now;
-use nacre_storage::raft::files::replace;
+use nacre_runtime::file::write_atomic;
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
@@ -115,7 +115,7 @@ pub fn put(directory: &Path, limits: &Limits, place: Place, text: &str) -> Resul
             };
         }
         fs::create_dir_all(path.parent().unwrap_or(directory))?;
-        replace(&path, text.as_bytes())
+        write_atomic(&path, text.as_bytes())
     };
     let keep = || keep().map_err(|source| RuleError::Write { path: path.clone(), source });
     match place {

@@ -2,10 +2,10 @@
 //! replication items. All functions block.
 
 use bytes::{Buf, Bytes};
+use nacre_runtime::file::{FILE_MODE, write_atomic};
 use nacre_shards::distro::item::{self, Items};
 use nacre_shards::owner::unsaved;
 use nacre_storage::at_rest::SmallFileCipher;
-use nacre_storage::raft::files::replace;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -20,13 +20,10 @@ const HEADER: &[u8] = b"nacre instances 1\n";
 /// The length and the checksum before each payload.
 const FRAME_BYTES: usize = 8;
 
-/// Only the owner may read it.
-const MODE: u32 = 0o600;
-
 /// Creates a file without chunks, or empties one.
 pub fn create(path: &Path) -> io::Result<()> {
     let mut options = OpenOptions::new();
-    options.write(true).create(true).truncate(true).mode(MODE).open(path)?.write_all(HEADER)
+    options.write(true).create(true).truncate(true).mode(FILE_MODE).open(path)?.write_all(HEADER)
 }
 
 /// Appends a chunk to an existing file and returns its size. After an error the file may end with
@@ -80,7 +77,7 @@ pub fn encrypt(data: &Path, texts: &SmallFileCipher) -> io::Result<()> {
         let payload = Vec::from(payload);
         file.extend(framed(&if is_plain { texts.sealed(NAME, payload)? } else { payload }));
     }
-    replace(&path, &file)
+    write_atomic(&path, &file)
 }
 
 /// A chunk: length, checksum and payload.

@@ -15,9 +15,6 @@ pub const FILE: &str = "data.key";
 /// Format version; others are refused.
 const FORMAT: u32 = 1;
 
-/// Readable by the server's user alone.
-const FILE_MODE: u32 = 0o600;
-
 /// Bytes in Base64.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Encoded(pub Vec<u8>);
@@ -86,14 +83,8 @@ impl Envelope {
     /// # Errors
     /// Disk errors.
     pub fn write(&self, folder: &Path) -> io::Result<()> {
-        let draft = folder.join(format!("{FILE}.new"));
-        let _ = fs::remove_file(&draft);
-        let mut options = OpenOptions::new();
-        let mut file = options.write(true).create_new(true).mode(FILE_MODE).open(&draft)?;
-        file.write_all(format!("{:#}\n", serde_json::to_value(self)?).as_bytes())?;
-        file.sync_all()?;
-        fs::rename(draft, folder.join(FILE))?;
-        File::open(folder)?.sync_all()
+        let text = format!("{:#}\n", serde_json::to_value(self)?);
+        nacre_runtime::file::write_atomic(&folder.join(FILE), text.as_bytes())
     }
 }
 

@@ -10,6 +10,7 @@ pub mod sim;
 pub use guard::{Guard, Health};
 pub use overlay::Overlay;
 
+use nacre_runtime::file::{DIRECTORY_MODE, FILE_MODE};
 use redb::StorageBackend;
 use rustix::fs::{Advice, fadvise};
 use std::fmt;
@@ -18,10 +19,6 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-
-/// Only the server's own user has access.
-const FILE_MODE: u32 = 0o600;
-const FOLDER_MODE: u32 = 0o700;
 
 /// Random bytes from the operating system.
 ///
@@ -100,22 +97,6 @@ pub trait Files: fmt::Debug + Send + Sync {
     fn shown(&self, name: &str) -> String;
 }
 
-/// Replaces a small file atomically. Only its owner may read it, from its first byte on.
-///
-/// # Errors
-/// Disk errors. The file is as it was then.
-pub fn replace(path: &Path, text: &[u8]) -> io::Result<()> {
-    let mut new = path.as_os_str().to_owned();
-    new.push(".new");
-    let new = PathBuf::from(new);
-    let _ = fs::remove_file(&new);
-    let mut options = OpenOptions::new();
-    let mut file = options.write(true).create_new(true).mode(FILE_MODE).open(&new)?;
-    file.write_all(text)?;
-    file.sync_all()?;
-    fs::rename(&new, path)
-}
-
 /// A directory of the file system.
 #[derive(Debug)]
 pub struct Folder {
@@ -130,7 +111,7 @@ impl Folder {
     /// # Errors
     /// The directory cannot be created or synced.
     pub fn new(path: &Path) -> io::Result<Self> {
-        DirBuilder::new().recursive(true).mode(FOLDER_MODE).create(path)?;
+        DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(path)?;
         File::open(path)?.sync_all()?;
         if let Some(parent) = path.parent().filter(|parent| !parent.as_os_str().is_empty()) {
             File::open(parent)?.sync_all()?;

@@ -5,7 +5,7 @@
 //! time.
 
 use super::error::FileError;
-use crate::local_admin::backup::{FOLDER_MODE, MANIFEST, MANIFEST_BYTES_MAX, Manifest, STATE};
+use crate::local_admin::backup::{DIRECTORY_MODE, MANIFEST, MANIFEST_BYTES_MAX, Manifest, STATE};
 use nacre_transport::http1::date::iso_date;
 use serde::Deserialize;
 use std::fs::{self, DirBuilder, File};
@@ -159,7 +159,7 @@ impl Drop for Series {
 }
 
 fn create_directory(path: &Path) -> Result<(), FileError> {
-    let created = DirBuilder::new().recursive(true).mode(FOLDER_MODE).create(path);
+    let created = DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(path);
     created.map_err(FileError::at("create", path))
 }
 

@@ -5,9 +5,9 @@ use super::Settings;
 use super::event::{self, Event, Write};
 use crate::telemetry::tally::{Tallied, Tally};
 use crossbeam::queue::ArrayQueue;
+use nacre_runtime::file::write_atomic;
 use nacre_runtime::heap;
 use nacre_storage::at_rest::SmallFileCipher;
-use nacre_storage::raft::files::replace;
 use std::collections::VecDeque;
 use std::fs;
 use std::io;
@@ -166,7 +166,7 @@ pub(super) fn keep(
         forget(data);
         return Ok(0);
     }
-    replace(&data.join(FILE), &texts.sealed(FILE, text.into_bytes())?)?;
+    write_atomic(&data.join(FILE), &texts.sealed(FILE, text.into_bytes())?)?;
     Ok(count)
 }
 

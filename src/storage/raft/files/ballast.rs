@@ -1,7 +1,7 @@
 //! A file that only reserves space. A node whose disk is completely full deletes it at the start
 //! and so has room for what a start must write.
 
-use super::FOLDER_MODE;
+use super::DIRECTORY_MODE;
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use std::fs::{self, DirBuilder, File};
 use std::io;
@@ -24,7 +24,7 @@ const TAKEN_FROM_BYTES: u64 = 8 * BYTES;
 /// # Errors
 /// The directory cannot be created, or its file system does not report its free space.
 pub fn settle(folder: &Path) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(FOLDER_MODE).create(folder)?;
+    DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(folder)?;
     let system = statvfs(folder)?;
     let free = system.f_bavail.saturating_mul(system.f_frsize);
     let path = folder.join(NAME);

@@ -1,6 +1,6 @@
 //! Files whose contents are encrypted on the disk. What reads and writes them does not notice.
 
-use super::{FOLDER_MODE, Files, Folder};
+use super::{DIRECTORY_MODE, Files, Folder};
 use crate::at_rest::{DataKey, SECTOR_BYTES, Vault};
 use redb::StorageBackend;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
@@ -179,7 +179,7 @@ pub fn files(folder: Folder, vault: Option<&Vault>) -> Arc<dyn Files> {
 pub fn encrypt(folder: &Path, names: &[&str], vault: &Vault) -> io::Result<()> {
     let draft = other(folder);
     forget_other(folder)?;
-    DirBuilder::new().mode(FOLDER_MODE).create(&draft)?;
+    DirBuilder::new().mode(DIRECTORY_MODE).create(&draft)?;
     let (from, to) = (Folder::existing(folder), Folder::new(&draft)?);
     let to = SealedFolder::new(to, vault.key.clone());
     for name in names {

@@ -1,0 +1,29 @@
+//! Atomic replacement of small files.
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+
+/// The mode of every file with state: only its owner may read it.
+pub const FILE_MODE: u32 = 0o600;
+
+/// The mode of every directory with state.
+pub const DIRECTORY_MODE: u32 = 0o700;
+
+/// Replaces a file atomically and durably. It has [`FILE_MODE`] from its first byte on.
+///
+/// # Errors
+/// Disk errors. The file then has its old or its new content.
+pub fn write_atomic(path: &Path, content: &[u8]) -> io::Result<()> {
+    let temporary = path.with_added_extension("new");
+    // A crash may have left one behind.
+    let _ = fs::remove_file(&temporary);
+    let mut options = OpenOptions::new();
+    let mut file = options.write(true).create_new(true).mode(FILE_MODE).open(&temporary)?;
+    file.write_all(content)?;
+    file.sync_all()?;
+    fs::rename(&temporary, path)?;
+    let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+    File::open(directory.unwrap_or(Path::new(".")))?.sync_all()
+}
