@@ -8,6 +8,7 @@
 //!   bodies of long polls.
 //! * [`text`]: the value types of requests, read as leniently as Jackson reads them.
 //! * [`list`]: lists that people type.
+//! * [`properties`]: the syntax of Java properties files.
 //! * [`json`]: writes strings, integers and doubles as Nacos does.
 //! * [`standard`]: gRPC's own health and reflection services; [`xds`]: what proxies ask for.
 //! * [`services`]: what policy services and key services of the operator are asked.
@@ -34,6 +35,7 @@ pub mod long_poll;
 pub mod naming;
 pub mod open_api;
 pub mod payload;
+pub mod properties;
 pub mod quirks;
 pub mod request;
 mod scan;

@@ -19,7 +19,6 @@ mod local;
 pub mod lock;
 mod log;
 mod process;
-mod properties;
 mod registration;
 mod report;
 mod run;

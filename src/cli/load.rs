@@ -159,7 +159,7 @@ fn member_files(directories: Vec<PathBuf>) -> Result<Vec<(PathBuf, String)>, Fai
 mod tests {
     use super::*;
     use clap::Parser;
-    use nacre_node::properties::FILE_BYTES_MAX;
+    use nacre_proto::properties::FILE_BYTES_MAX;
 
     /// A temporary directory, removed when dropped.
     struct Scratch(PathBuf);

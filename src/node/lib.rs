@@ -9,7 +9,6 @@ pub mod grpc_api;
 pub mod hooks;
 pub mod jobs;
 pub mod probe;
-pub mod properties;
 pub mod rate_limit;
 pub mod reactor;
 pub mod telemetry;

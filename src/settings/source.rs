@@ -3,7 +3,7 @@
 use crate::settings::keys::{self, Key, Known, Shape};
 use crate::settings::text::{self, is_unseen, visible};
 use crate::settings::{image, placeholder};
-use nacre_node::properties;
+use nacre_proto::properties;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fmt;

@@ -4,7 +4,7 @@
 //! more cannot be distinguished) are read as ISO-8859-1, as Java and Spring read properties files.
 //! They are reported, so that the operator learns why a value differs from what was typed.
 
-use nacre_node::properties::FILE_BYTES_MAX;
+use nacre_proto::properties::FILE_BYTES_MAX;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;

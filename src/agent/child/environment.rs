@@ -1,9 +1,9 @@
 //! Converts a config to environment variables.
 
 use crate::limits::{ENVIRONMENT_BYTES_MAX, ENVIRONMENT_DOCUMENT_BYTES_MAX};
-use crate::properties;
 use crate::store::Config;
 use crate::yaml::{self, Node, ParseError};
+use nacre_proto::properties;
 use serde_saphyr::Spanned;
 use std::collections::BTreeMap;
 
@@ -19,6 +19,8 @@ pub enum EnvironmentError {
     Type(String),
     #[error("the content is YAML or JSON, not properties; set the config's type")]
     NotProperties,
+    #[error("invalid properties: {0}")]
+    Properties(properties::BadProperties),
     #[error("failed to read the config as {0}: {1}")]
     Syntax(String, ParseError),
     #[error("expected keys with values at the top level, as in properties")]
@@ -41,7 +43,8 @@ pub fn variables(
     match &*format {
         "properties" if is_structured(text) => return Err(EnvironmentError::NotProperties),
         "properties" => {
-            properties::parse(text).iter().try_for_each(|(key, value)| builder.add(key, value))?;
+            let entries = properties::parse_map(text).map_err(EnvironmentError::Properties)?;
+            entries.iter().try_for_each(|(key, value)| builder.add(key, value))?;
         }
         "yaml" | "yml" | "json" if text.len() > ENVIRONMENT_DOCUMENT_BYTES_MAX => {
             return Err(EnvironmentError::TooLarge);

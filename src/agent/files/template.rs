@@ -3,10 +3,11 @@
 use crate::limits::{TEMPLATE_BYTES_MAX, TEMPLATE_FUEL};
 use crate::settings::input;
 use crate::store::Instance;
-use crate::{properties, yaml};
+use crate::yaml;
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::Serde;
 use minijinja::{AutoEscape, Environment, Error, ErrorKind, UndefinedBehavior, Value};
+use nacre_proto::properties;
 use nacre_transport::outbound::authority;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -66,8 +67,7 @@ impl Template {
         environment.set_auto_escape_callback(|_| AutoEscape::None);
         environment.set_undefined_behavior(UndefinedBehavior::SemiStrict);
         environment.set_fuel(Some(TEMPLATE_FUEL));
-        environment
-            .add_filter("from_properties", |text: &str| Value::from_pairs(properties::parse(text)));
+        environment.add_filter("from_properties", from_properties);
         environment.add_filter("from_json", from_json);
         environment.add_filter("from_yaml", from_yaml);
         // Lets an error name the undefined expression.
@@ -99,6 +99,13 @@ fn from_json(text: &str) -> Result<Value, Error> {
     serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| {
         InputError(format!("from_json: invalid syntax at line {}", error.line())).into()
     })
+}
+
+fn from_properties(text: &str) -> Result<Value, Error> {
+    let entries = properties::parse_map(text);
+    entries
+        .map(Value::from_pairs)
+        .map_err(|error| InputError(format!("from_properties: {error}")).into())
 }
 
 fn from_yaml(text: &str) -> Result<Value, Error> {

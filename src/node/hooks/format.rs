@@ -9,7 +9,7 @@ mod xml;
 mod yaml;
 
 use crate::jobs::Deadline;
-use crate::properties;
+use nacre_proto::properties;
 use std::collections::HashMap;
 use std::fmt;
 

@@ -5,7 +5,7 @@
 //! `\uXXXX`. Spring's `#---` separators are treated as comments: within one file the later line
 //! wins anyway, and sections for a profile are refused (`settings/refuse.rs`).
 
-pub use nacre_shards::config::function_mode::FunctionMode;
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// Largest size of a file. Nacos' own has 15 KiB; the limit keeps a start from reading, say, a disk
@@ -48,6 +48,15 @@ pub fn parse(text: &str) -> Result<Vec<Line>, BadProperties> {
     let mut lines = Vec::new();
     for_each(text, |line| lines.push(line))?;
     Ok(lines)
+}
+
+/// Parses a config, which may begin with a byte order mark. Of duplicate keys, the last one counts.
+///
+/// # Errors
+/// As [`parse`].
+pub fn parse_map(text: &str) -> Result<BTreeMap<String, String>, BadProperties> {
+    let lines = parse(text.trim_start_matches('\u{feff}'))?;
+    Ok(lines.into_iter().map(|line| (line.key, line.value)).collect())
 }
 
 /// Passes each entry to `visit`, in order.
