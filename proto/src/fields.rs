@@ -7,20 +7,21 @@ const GROUPS_MAX: u32 = 100;
 
 /// One field of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Field<'a> {
-    pub(crate) number: u32,
+pub struct Field<'a> {
+    pub number: u32,
     /// `None` when the field is not length-delimited; the messages of Nacos have no such fields.
-    pub(crate) bytes: Option<&'a [u8]>,
+    pub bytes: Option<&'a [u8]>,
 }
 
 /// The unread rest of a protobuf message.
 #[derive(Debug, Clone)]
-pub(crate) struct Fields<'a>(pub(crate) &'a [u8]);
+pub struct Fields<'a>(pub &'a [u8]);
 
 impl<'a> Fields<'a> {
     /// The next field. Values that are not length-delimited are skipped.
     #[inline]
-    pub(crate) fn next(&mut self) -> Result<Option<Field<'a>>, PayloadError> {
+    #[expect(clippy::should_implement_trait, reason = "it is fallible")]
+    pub fn next(&mut self) -> Result<Option<Field<'a>>, PayloadError> {
         // Fast path: one-byte tag and one-byte length, as in every field of a small message.
         if let [tag @ 8..0x80, length @ 0..0x80, rest @ ..] = self.0
             && tag & 7 == 2

@@ -23,7 +23,7 @@ pub mod client;
 pub mod code;
 pub mod config;
 mod fault;
-mod fields;
+pub mod fields;
 mod form;
 mod generated;
 pub mod health;

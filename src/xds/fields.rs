@@ -1,11 +1,12 @@
 //! Reads single fields of an encoded message, which costs less than to decode it.
 
+use nacre_proto::fields::{Field, Fields};
 use std::hash::BuildHasher;
 
 /// The number of `resource_names` in a request for the state of the world.
-const NAMES: u64 = 3;
+const NAMES: u32 = 3;
 /// The number of `user_agent_name` in a `Node`.
-const USER_AGENT: u64 = 6;
+const USER_AGENT: u32 = 6;
 
 /// Takes the next field. Its content is empty unless it has a length. `None` if it is malformed.
 fn next<'a>(rest: &mut &'a [u8]) -> Option<(u64, &'a [u8])> {
@@ -25,28 +26,15 @@ fn next<'a>(rest: &mut &'a [u8]) -> Option<(u64, &'a [u8])> {
     Some((key >> 3, if key & 7 == 2 { field } else { &[] }))
 }
 
-fn varint(rest: &mut &[u8]) -> Option<u64> {
-    let mut value = 0;
-    for shift in (0..64).step_by(7) {
-        let (byte, behind) = rest.split_first()?;
-        *rest = behind;
-        value |= u64::from(byte & 0x7f) << shift;
-        if *byte < 0x80 {
-            return Some(value);
-        }
-    }
-    None
-}
-
 /// Hands out the names in a request for the state of the world. Returns the request without them.
 pub fn split_names<'a>(message: &'a [u8], mut name: impl FnMut(&'a [u8])) -> Vec<u8> {
     let (mut rest, mut others) = (message, Vec::new());
     while !rest.is_empty() {
-        let mut behind = rest;
-        match next(&mut behind) {
-            Some((NAMES, found)) => name(found),
-            Some(_) => others.extend_from_slice(&rest[..rest.len() - behind.len()]),
-            None => {
+        let mut fields = Fields(rest);
+        match fields.next() {
+            Ok(Some(Field { number: NAMES, bytes })) => name(bytes.unwrap_or_default()),
+            Ok(_) => others.extend_from_slice(&rest[..rest.len() - fields.0.len()]),
+            Err(_) => {
                 // Whoever decodes the message says what is wrong.
                 others.extend_from_slice(rest);
                 break;
@@ -67,17 +55,13 @@ pub fn digest_names(message: &[u8], hashes: &impl BuildHasher) -> (Vec<u8>, u64)
     (others, digest)
 }
 
-fn find(mut message: &[u8], number: u64) -> Option<&[u8]> {
-    loop {
-        let (of, field) = next(&mut message)?;
-        if of == number {
-            return Some(field);
-        }
-    }
+fn find(message: &[u8], number: u32) -> Option<&[u8]> {
+    let mut fields = Fields(message);
+    std::iter::from_fn(|| fields.next().ok()?).find(|field| field.number == number)?.bytes
 }
 
 /// Whether a request is from a gRPC library. `node` is the number of the field that says who asks.
-pub fn is_of_grpc(message: &[u8], node: u64) -> bool {
+pub fn is_of_grpc(message: &[u8], node: u32) -> bool {
     let agent = find(message, node).and_then(|node| find(node, USER_AGENT));
     agent.is_some_and(|agent| agent.starts_with(b"gRPC"))
 }
