@@ -5,11 +5,11 @@ use crate::settings::source::{Layers, NOT_SHOWN, Origin, Refusal};
 use inventory::{Ignored, Inventory};
 use keys::{Key, Shape};
 use nacre_node::hooks::Plugins;
+use nacre_node::kms::Kms;
 use nacre_proto::list;
 use nacre_runtime::engine::Kind;
 use nacre_shards::config::function_mode::{FunctionMode, Module};
 use nacre_shards::health::policy::Network;
-use nacre_storage::at_rest::Kms;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 

@@ -3,9 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-/// Index of a core of this node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct Core(pub u16);
+pub use nacre_proto::node::Core;
 
 /// The core that accepted a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]

@@ -14,11 +14,11 @@ use nacre_api::local_admin::{
     trace, users, verify,
 };
 use nacre_auth::password::{self, Password};
+use nacre_node::kms::Kms;
 use nacre_node::telemetry::tuning;
 use nacre_proto::list;
 use nacre_runtime::clock;
 use nacre_runtime::process::failure::Failure;
-use nacre_storage::at_rest::Kms;
 use nacre_storage::raft::{FOLDER, check};
 use nacre_transport::tls;
 use serde_json::Value;

@@ -8,6 +8,7 @@ pub mod consistency;
 pub mod grpc_api;
 pub mod hooks;
 pub mod jobs;
+pub mod kms;
 pub mod probe;
 pub mod rate_limit;
 pub mod reactor;

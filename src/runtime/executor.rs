@@ -22,6 +22,7 @@ mod task_local;
 mod tasks;
 mod threads;
 mod timers;
+mod wakers;
 
 pub use async_task::Task;
 pub use blocking::{run_blocking, run_tenant_job};
@@ -33,6 +34,7 @@ pub use slices::{cooperate, for_each};
 pub use task_local::with_task_local;
 pub use threads::{Thread, spawn_thread, spawn_thread_on};
 pub use timers::{Sleep, sleep};
+pub use wakers::Sleepers;
 
 use descriptors::Descriptors;
 use rustix::thread::CpuSet;

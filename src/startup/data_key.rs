@@ -4,12 +4,13 @@
 use crate::settings::Settings;
 use crate::startup::remembered;
 use nacre_api::local_admin::reset;
+use nacre_node::kms::Kms;
 use nacre_node::telemetry::metrics::Shape;
 use nacre_node::telemetry::tally::{Tallied, Tally};
 use nacre_runtime::executor::now;
 use nacre_runtime::process::failure::{Failure, exit};
 use nacre_runtime::process::signals::Signals;
-use nacre_storage::at_rest::{Envelope, Kms, SmallFileCipher, Vault};
+use nacre_storage::at_rest::{Envelope, SmallFileCipher, Vault};
 use nacre_storage::raft::files::sealed::{encrypt, forget_other};
 use nacre_storage::raft::{self, store};
 use std::fs;
@@ -93,10 +94,10 @@ pub fn open(settings: &Settings, signals: &Signals) -> Result<DataKey, Failure> 
         (Some(envelope), kms) => {
             // The service may have another socket since the last start.
             let kms = kms.clone().unwrap_or_else(|| Kms::new(envelope.kms.clone()));
-            patiently(signals, || Vault::open_by(&kms, envelope.clone())).map_err(failed)?
+            patiently(signals, || kms.open_key(envelope.clone())).map_err(failed)?
         }
         (None, Some(kms)) => {
-            let vault = patiently(signals, || Vault::create(kms)).map_err(failed)?;
+            let vault = patiently(signals, || kms.create_key()).map_err(failed)?;
             begin(&folder, &vault).map_err(failed)?;
             vault
         }
@@ -220,7 +221,7 @@ impl Follower {
         if key_id == self.vault.envelope.key_id {
             return Ok(false);
         }
-        let renewed = self.vault.renewed(&self.kms)?;
+        let renewed = self.kms.rewrap_key(&self.vault)?;
         renewed.envelope.write(&self.folder)?;
         let key_id = &renewed.envelope.key_id;
         tracing::info!(target: "nacre::start", %key_id, "re-encrypted the data key");

@@ -9,10 +9,11 @@
 use super::staleness;
 use super::wire::{Answered, Out, Refusal, Sink};
 use super::{display, labels};
+use nacre_node::kms::Kms;
 use nacre_node::reactor::replica::Replica;
 pub(super) use nacre_runtime::file::DIRECTORY_MODE;
 use nacre_runtime::file::FILE_MODE;
-use nacre_storage::at_rest::{Envelope, Kms, Vault};
+use nacre_storage::at_rest::{Envelope, Vault};
 use nacre_storage::raft::encoding::{self, Totals};
 use nacre_storage::raft::{FOLDER, Fault, Group};
 use serde::{Deserialize, Serialize};
@@ -232,7 +233,7 @@ impl BackupWriter {
     /// The key service is unavailable, or as [`BackupWriter::new`].
     pub fn for_node(data: &Path, target: &Path) -> Result<Self, Refusal> {
         let envelope = Envelope::read(&data.join(FOLDER));
-        let create = |envelope: Envelope| Vault::create(&Kms::new(envelope.kms));
+        let create = |envelope: Envelope| Kms::new(envelope.kms).create_key();
         let vault = envelope.and_then(|envelope| envelope.map(create).transpose());
         let no_backup = |error| Refusal::unseen(format!("backup failed: {error}"));
         let mut writer = Self::new(target, vault.map_err(no_backup)?)?;

@@ -2,17 +2,17 @@
 
 use super::labels;
 use crate::local_admin::verify::{FINE, WRONG, unreadable};
+use nacre_node::kms::open_files;
 use nacre_storage::raft::Folder;
 use nacre_storage::raft::check::{LogLook, Look, StateLook, Thoroughness, look};
 use nacre_storage::raft::encoding::table;
-use nacre_storage::raft::files::sealed::existing;
 use nacre_storage::raft::types::{LogId, Membership, term_of};
 use serde_json::{Value, json};
 use std::path::Path;
 
 /// Describes the files in a folder as text or JSON. Returns the text and an exit code.
 pub fn inspect(folder: &Path, as_json: bool) -> (String, u8) {
-    let looked = existing(Folder::existing(folder));
+    let looked = open_files(Folder::open_files(folder));
     let seen = match looked.and_then(|files| look(&*files, Thoroughness::Quick)) {
         Ok(seen) => seen,
         Err(error) => return unreadable(folder, &error),

@@ -4,13 +4,13 @@
 
 use super::wire::{Answered, Direct, Refusal, Request, Sink};
 use super::{backup, lists, outside, staleness, status, users};
+use nacre_node::kms::open_files;
 use nacre_node::reactor::replica::{Durable, Replica};
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::engine::event_fd;
 use nacre_runtime::process::cores;
 use nacre_storage::raft::check::{self, Thoroughness};
 use nacre_storage::raft::files::ReadOnlyFolder;
-use nacre_storage::raft::files::sealed::existing;
 use nacre_storage::raft::store::LogFile;
 use nacre_storage::raft::{Disk, FOLDER, Fault, Files, Folder, Group, Settings};
 use std::io;
@@ -62,8 +62,8 @@ pub fn answer(data: &Path, request: &Request, sink: &mut dyn Sink) -> Answered {
         }),
         Request::Store => read_only(data, async |group| Ok(status::of_store(&group.status()))),
         Request::User(change) => {
-            let folder = Folder::existing(&data.join(FOLDER)).to_write();
-            let files = existing(folder).map_err(lacking)?;
+            let folder = Folder::open_files(&data.join(FOLDER)).to_write();
+            let files = open_files(folder).map_err(lacking)?;
             on_the_store(data, files, false, async |group| {
                 let tables = group.with(|replica| replica.state().tables().clone());
                 let put = async |command| group.put(command).await;
@@ -74,7 +74,7 @@ pub fn answer(data: &Path, request: &Request, sink: &mut dyn Sink) -> Answered {
 }
 
 fn read_only(data: &Path, work: impl AsyncFnOnce(&Group<Replica>) -> Answered) -> Answered {
-    let files = existing(Folder::existing(&data.join(FOLDER))).map_err(lacking)?;
+    let files = open_files(Folder::open_files(&data.join(FOLDER))).map_err(lacking)?;
     let place = ReadOnlyFolder::new(files);
     on_the_store(data, Arc::new(place), true, work)
 }
@@ -98,7 +98,7 @@ fn on_the_store(
         );
         return Err(Refusal::unseen(text));
     }
-    let files = existing(Folder::existing(&data.join(FOLDER))).map_err(lacking)?;
+    let files = open_files(Folder::open_files(&data.join(FOLDER))).map_err(lacking)?;
     let looked = check::look(&*files, Thoroughness::Thorough);
     if let Some(finding) = looked.map_err(lacking)?.findings.first() {
         let text =

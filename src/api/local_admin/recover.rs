@@ -7,7 +7,8 @@
 use super::backup::BackupWriter;
 use super::wire::{Refusal, Request};
 use super::{offline, outside, restore};
-use nacre_storage::at_rest::{Envelope, Kms, Vault};
+use nacre_node::kms::Kms;
+use nacre_storage::at_rest::{Envelope, Vault};
 use nacre_storage::raft::FOLDER;
 use nacre_storage::raft::marker::Marker;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
@@ -32,8 +33,8 @@ pub fn recover(data: &Path, now_ms: u64) -> Result<String, Refusal> {
     let envelope = Envelope::read(&folder).map_err(failed)?;
     let kms = envelope.as_ref().map(|envelope| Kms::new(envelope.kms.clone()));
     // The backup gets a key of its own. The store keeps its key, which other files use too.
-    let backup_vault = kms.as_ref().map(Vault::create).transpose().map_err(failed)?;
-    let vault = kms.as_ref().zip(envelope).map(|(kms, envelope)| Vault::open_by(kms, envelope));
+    let backup_vault = kms.as_ref().map(Kms::create_key).transpose().map_err(failed)?;
+    let vault = kms.as_ref().zip(envelope).map(|(kms, envelope)| kms.open_key(envelope));
     let vault = vault.transpose().map_err(failed)?;
     let backup = data.join(format!("recovery-{now_ms}.backup"));
     let mut writer = BackupWriter::new(&backup, backup_vault)?;

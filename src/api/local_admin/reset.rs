@@ -4,7 +4,8 @@
 use super::backup::DIRECTORY_MODE;
 use super::restore::DRAFT;
 use super::wire::Refusal;
-use nacre_storage::at_rest::{Envelope, Kms, Vault};
+use nacre_node::kms::Kms;
+use nacre_storage::at_rest::{Envelope, Vault};
 use nacre_storage::raft::{FOLDER, Folder};
 use std::fs::{self, DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt;
@@ -50,7 +51,7 @@ pub fn reset(data: &Path, configured: Option<&Kms>, now_ms: u64) -> Result<Strin
     match encryption {
         Encryption::Off => {}
         Encryption::On(kms) => {
-            let vault = Vault::create(&kms).map_err(failed)?;
+            let vault = kms.create_key().map_err(failed)?;
             Folder::new(&next).and_then(|_| vault.envelope.write(&next)).map_err(failed)?;
         }
         Encryption::UnknownService(reason) => {

@@ -5,7 +5,8 @@ use super::backup::{self, LENGTH_BYTES, MANIFEST, Manifest, STATE};
 use super::reset::{self, Encryption};
 use super::wire::{PIECE_BYTES_MAX, Refusal};
 use bytes::Bytes;
-use nacre_storage::at_rest::{DataKey, Kms, SEAL_BYTES, Vault};
+use nacre_node::kms::Kms;
+use nacre_storage::at_rest::{DataKey, SEAL_BYTES, Vault};
 use nacre_storage::raft::encoding::{Totals, record_checksum, take_chunk};
 use nacre_storage::raft::files::sealed::files;
 use nacre_storage::raft::from_backup::{Seed, create};
@@ -79,7 +80,7 @@ pub type Key = Option<Arc<DataKey>>;
 fn key_of(manifest: &Manifest, kms: Option<&Kms>) -> io::Result<Key> {
     let Some(envelope) = &manifest.key else { return Ok(None) };
     let kms = kms.cloned().unwrap_or_else(|| Kms::new(envelope.kms.clone()));
-    Ok(Some(Vault::open_by(&kms, envelope.clone())?.key))
+    Ok(Some(kms.open_key(envelope.clone())?.key))
 }
 
 /// How to restore.
@@ -145,8 +146,8 @@ fn new_vault(manifest: &Manifest, data: &Path, options: &Options<'_>) -> io::Res
         return Ok(None);
     }
     match (Encryption::find(data, options.kms), &manifest.key) {
-        (Encryption::On(kms), _) => Vault::create(&kms).map(Some),
-        (_, Some(envelope)) => Vault::create(&Kms::new(envelope.kms.clone())).map(Some),
+        (Encryption::On(kms), _) => kms.create_key().map(Some),
+        (_, Some(envelope)) => Kms::new(envelope.kms.clone()).create_key().map(Some),
         (Encryption::Off, None) => Ok(None),
         (Encryption::UnknownService(reason), None) => Err(io::Error::other(format!(
             "{reason}; specify it with -D nacre.data.kms=..., or disable encryption with \

@@ -3,10 +3,10 @@
 use super::display::count;
 use super::wire::Refusal;
 use super::{backup, restore};
-use nacre_storage::at_rest::Kms;
+use nacre_node::kms::Kms;
+use nacre_node::kms::open_files;
 use nacre_storage::raft::Folder;
 use nacre_storage::raft::check::{Look, Thoroughness, look};
-use nacre_storage::raft::files::sealed::existing;
 use std::fmt::Write;
 use std::io;
 use std::path::Path;
@@ -28,7 +28,7 @@ damaged files, and check the host's disk and memory.
 /// Checks every page and every checksum of the files in a folder. Returns a text for the operator
 /// and an exit code.
 pub fn verify(folder: &Path) -> (String, u8) {
-    let looked = existing(Folder::existing(folder));
+    let looked = open_files(Folder::open_files(folder));
     match looked.and_then(|files| look(&*files, Thoroughness::Thorough)) {
         Ok(seen) => report(&seen),
         Err(error) => unreadable(folder, &error),

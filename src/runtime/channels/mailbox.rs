@@ -3,7 +3,7 @@
 use super::lane::{self, Lane};
 use super::wake::CoreWaker;
 use crossbeam::queue::SegQueue;
-use nacre_shards::key::Core;
+use nacre_proto::node::Core;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 

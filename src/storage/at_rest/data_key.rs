@@ -60,7 +60,7 @@ impl DataKey {
     }
 
     /// The key itself, for the service that encrypts it.
-    pub(super) fn bytes(&self) -> &[u8] {
+    pub fn bytes(&self) -> &[u8] {
         &self.bytes
     }
 

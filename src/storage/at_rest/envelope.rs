@@ -47,7 +47,7 @@ pub struct Envelope {
 }
 
 impl Envelope {
-    pub(super) fn new(
+    pub fn new(
         kms: PathBuf,
         key_id: String,
         ciphertext: Vec<u8>,

@@ -105,6 +105,10 @@ pub struct Folder {
 }
 
 impl Folder {
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
     /// Creates the directory if it is missing. Syncs it, so that the names in it are durable,
     /// including those that a killed process left.
     ///

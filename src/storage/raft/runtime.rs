@@ -13,6 +13,7 @@ mod watch;
 pub use channel::{Channel, ChannelReceiver, ChannelSender, ChannelWeak};
 pub use lock::{LocalGuard, LocalMutex};
 pub use moment::Moment;
+pub use nacre_runtime::executor::Sleepers;
 pub use once::{Once, OnceReceiver, OnceSender, Unanswered, once};
 pub use watch::{Watched, WatchedReceiver, WatchedSender};
 
@@ -22,7 +23,7 @@ use openraft::async_runtime::AsyncRuntime;
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
-use std::task::{Context, Poll, Waker, ready};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 /// The executor of the Raft core. Only tests create one through this type; the server's executors
@@ -160,25 +161,6 @@ impl<F: Future> Future for Timeout<F> {
         }
         ready!(Pin::new(&mut self.sleep).poll(cx));
         Poll::Ready(Err(Elapsed))
-    }
-}
-
-/// Wakers of tasks that wait for the same event. All are woken: if only one were and its task had
-/// been cancelled meanwhile, the wake-up would be lost.
-#[derive(Debug, Default)]
-pub struct Sleepers(Vec<Waker>);
-
-impl Sleepers {
-    pub fn add(&mut self, cx: &Context<'_>) {
-        if !self.0.iter().any(|waker| waker.will_wake(cx.waker())) {
-            self.0.push(cx.waker().clone());
-        }
-    }
-
-    pub fn wake(&mut self) {
-        for waker in self.0.drain(..) {
-            waker.wake();
-        }
     }
 }
 

@@ -153,15 +153,6 @@ impl StorageBackend for SealedFile {
     }
 }
 
-/// The files of an existing folder, which tell whether they are encrypted.
-///
-/// # Errors
-/// They are, and the key service does not answer or refuses.
-pub fn existing(folder: Folder) -> io::Result<Arc<dyn Files>> {
-    let vault = Vault::of(&folder.path)?;
-    Ok(files(folder, vault.as_ref()))
-}
-
 /// The files of a folder, encrypted if it has a vault.
 pub fn files(folder: Folder, vault: Option<&Vault>) -> Arc<dyn Files> {
     match vault {

@@ -2,8 +2,6 @@
 //! and cloud providers have such plugins. Each call has a connection of its own, since there are
 //! few.
 
-use super::data_key::DataKey;
-use super::envelope::{Encoded, Envelope};
 use bytes::Bytes;
 use nacre_proto::services::Message;
 use nacre_proto::services::key_management::{
@@ -12,6 +10,8 @@ use nacre_proto::services::key_management::{
 };
 use nacre_runtime::executor::{self, Pollable, within};
 use nacre_runtime::panic;
+use nacre_storage::at_rest::{DataKey, Encoded, Envelope, Vault};
+use nacre_storage::raft::files::{Files, Folder, sealed};
 use nacre_transport::outbound::Socket;
 use nacre_transport::outbound::grpc::{CallError, Options, call_once};
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
@@ -19,6 +19,7 @@ use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType, connec
 use std::io::{self, ErrorKind};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
@@ -59,7 +60,33 @@ impl Kms {
         }
     }
 
-    pub(super) fn encrypt(&self, key: &DataKey) -> io::Result<Envelope> {
+    /// Generates a data key, and encrypts it with this service.
+    ///
+    /// # Errors
+    /// The service is unreachable or rejects the call.
+    pub fn create_key(&self) -> io::Result<Vault> {
+        let key = DataKey::random()?;
+        Ok(Vault { envelope: self.encrypt(&key)?, key: Arc::new(key) })
+    }
+
+    /// Decrypts the data key of an envelope.
+    ///
+    /// # Errors
+    /// The service is unreachable or does not have the key.
+    pub fn open_key(&self, envelope: Envelope) -> io::Result<Vault> {
+        let key = Arc::new(self.decrypt(&envelope)?);
+        Ok(Vault { key, envelope: Envelope { kms: self.socket.clone(), ..envelope } })
+    }
+
+    /// Encrypts a data key again, with the service's current key.
+    ///
+    /// # Errors
+    /// The service is unreachable or rejects the call.
+    pub fn rewrap_key(&self, old: &Vault) -> io::Result<Vault> {
+        Ok(Vault { key: old.key.clone(), envelope: self.encrypt(&old.key)? })
+    }
+
+    fn encrypt(&self, key: &DataKey) -> io::Result<Envelope> {
         let plaintext = key.bytes().to_vec();
         let request = EncryptRequest { plaintext, uid: uid()? };
         let made: EncryptResponse = self.call(ENCRYPT, &request)?;
@@ -70,7 +97,7 @@ impl Kms {
         Ok(Envelope::new(self.socket.clone(), key_id, ciphertext, annotations))
     }
 
-    pub(super) fn decrypt(&self, envelope: &Envelope) -> io::Result<DataKey> {
+    fn decrypt(&self, envelope: &Envelope) -> io::Result<DataKey> {
         let Envelope { key_id, ciphertext, annotations, .. } = envelope.clone();
         let annotations = annotations.into_iter().map(|(key, Encoded(value))| (key, value));
         let request = DecryptRequest {
@@ -137,6 +164,16 @@ impl Kms {
         stream.set_nonblocking(true)?;
         Ok(stream)
     }
+}
+
+/// Opens an existing directory, with the key service that its envelope names if it is encrypted.
+///
+/// # Errors
+/// The envelope cannot be read or decrypted.
+pub fn open_files(directory: Folder) -> io::Result<Arc<dyn Files>> {
+    let open = |envelope: Envelope| Kms::new(envelope.kms.clone()).open_key(envelope);
+    let key = Envelope::read(directory.path())?.map(open).transpose()?;
+    Ok(sealed::files(directory, key.as_ref()))
 }
 
 /// Names a call in the logs of the service.

@@ -1,0 +1,14 @@
+//! Values that the runtime passes to the shards. Neither of those crates depends on the other.
+
+/// Index of a core of this node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct Core(pub u16);
+
+/// The time, read once per turn by the driver of the shard.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Now {
+    /// Milliseconds since the process started. Never decreases.
+    pub tick_ms: u64,
+    /// Unix milliseconds. Decreases when the system clock is set back.
+    pub unix_ms: u64,
+}

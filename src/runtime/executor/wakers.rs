@@ -1,0 +1,22 @@
+//! A set of waiting tasks.
+
+use std::task::{Context, Waker};
+
+/// Wakers of tasks that wait for the same event. All are woken: if only one were and its task had
+/// been cancelled meanwhile, the wake-up would be lost.
+#[derive(Debug, Default)]
+pub struct Sleepers(Vec<Waker>);
+
+impl Sleepers {
+    pub fn add(&mut self, cx: &Context<'_>) {
+        if !self.0.iter().any(|waker| waker.will_wake(cx.waker())) {
+            self.0.push(cx.waker().clone());
+        }
+    }
+
+    pub fn wake(&mut self) {
+        for waker in self.0.drain(..) {
+            waker.wake();
+        }
+    }
+}
