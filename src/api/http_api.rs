@@ -472,7 +472,7 @@ impl Api {
                 let reason = if is_full { Reason::Busy } else { Reason::Invalid };
                 Err(Refused::new(reason, refused.code, refused.text))
             }
-            Answer::Proposed(Err(unready)) => Err(Refused::busy(unready.sentence())),
+            Answer::Proposed(Err(unready)) => Err(Refused::from(unready)),
             other => Err(unexpected(&other)),
         }
     }

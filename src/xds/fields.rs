@@ -8,24 +8,6 @@ const NAMES: u32 = 3;
 /// The number of `user_agent_name` in a `Node`.
 const USER_AGENT: u32 = 6;
 
-/// Takes the next field. Its content is empty unless it has a length. `None` if it is malformed.
-fn next<'a>(rest: &mut &'a [u8]) -> Option<(u64, &'a [u8])> {
-    let key = varint(rest)?;
-    let length = match key & 7 {
-        0 => {
-            varint(rest)?;
-            return Some((key >> 3, &[]));
-        }
-        1 => 8,
-        2 => usize::try_from(varint(rest)?).ok()?,
-        5 => 4,
-        _ => return None,
-    };
-    let (field, behind) = rest.split_at_checked(length)?;
-    *rest = behind;
-    Some((key >> 3, if key & 7 == 2 { field } else { &[] }))
-}
-
 /// Hands out the names in a request for the state of the world. Returns the request without them.
 pub fn split_names<'a>(message: &'a [u8], mut name: impl FnMut(&'a [u8])) -> Vec<u8> {
     let (mut rest, mut others) = (message, Vec::new());
@@ -40,7 +22,7 @@ pub fn split_names<'a>(message: &'a [u8], mut name: impl FnMut(&'a [u8])) -> Vec
                 break;
             }
         }
-        rest = behind;
+        rest = fields.0;
     }
     others
 }

@@ -1,6 +1,7 @@
 //! Results of calls. Each API writes them in its own format.
 
 use crate::budget::Rejection;
+use crate::durable::answer::Uncommitted;
 use crate::durable::question::StateReply;
 use crate::key::{NameError, ServiceKey};
 use crate::message::checked_call::{Approved, Place};
@@ -65,7 +66,7 @@ pub enum Answer {
     /// The result of `Call::Lock`.
     Lock(Box<message::lock::LockReply>),
     /// The outcome of a proposed command.
-    Proposed(Result<crate::durable::answer::Answer, crate::durable::answer::Uncommitted>),
+    Proposed(Result<crate::durable::answer::Answer, Uncommitted>),
     /// The result of `Call::Inspection`.
     InspectionReply(Box<InspectionReply>),
     /// The result of `Call::Distro`.
@@ -131,11 +132,20 @@ pub struct Refused {
     pub text: Cow<'static, str>,
     /// From the parameter check: plain text in every API version.
     pub plain: bool,
+    pub cause: Option<Unavailable>,
+}
+
+/// Why the replicated store did not execute a call, for callers that retry or explain it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Unavailable {
+    Write(Uncommitted),
+    /// No quorum has confirmed that this node is up to date.
+    UnconfirmedRead,
 }
 
 impl Refused {
     pub fn new(reason: Reason, code: Code, text: impl Into<Cow<'static, str>>) -> Self {
-        Self { reason, code, text: text.into(), plain: false }
+        Self { reason, code, text: text.into(), plain: false, cause: None }
     }
 
     /// By the handler's own checks.
@@ -156,6 +166,12 @@ impl Refused {
 impl From<NameError> for Refused {
     fn from(_: NameError) -> Self {
         Self::invalid(NameError::MESSAGE)
+    }
+}
+
+impl From<Uncommitted> for Refused {
+    fn from(error: Uncommitted) -> Self {
+        Self { cause: Some(Unavailable::Write(error)), ..Self::busy(error.sentence()) }
     }
 }
 

@@ -388,7 +388,7 @@ async fn hash(api: &Api, password: &str) -> Result<String, Refused> {
 async fn propose(api: &Api, change: Change<'_>) -> Result<(), Refused> {
     let put = async |command| match api.ask(Call::Propose(command)).await? {
         Answer::Proposed(Ok(answer)) => Ok(answer),
-        Answer::Proposed(Err(unready)) => Err(Refused::busy(unready.sentence())),
+        Answer::Proposed(Err(unready)) => Err(Refused::from(unready)),
         other => Err(super::unexpected(&other)),
     };
     match Box::pin(crate::ownership::commit(&api.tables, change, &put)).await? {

@@ -288,7 +288,7 @@ fn decided(answer: Answer) -> Result<(), Refused> {
         Answer::Proposed(Ok(durable::Answer::Refused(refused))) => {
             Err(validate::read::refused(refused))
         }
-        Answer::Proposed(Err(unready)) => Err(Refused::busy(unready.sentence())),
+        Answer::Proposed(Err(unready)) => Err(Refused::from(unready)),
         other => Err(unexpected(&other)),
     }
 }

@@ -62,7 +62,7 @@ async fn propose(api: &Api, entry: &str, value: &str) -> Result<(), Refused> {
         Answer::Proposed(Ok(answer::Answer::Refused(refused))) => {
             Err(Refused::new(Reason::Invalid, Code::ParameterValidateError, refused.text))
         }
-        Answer::Proposed(Err(unready)) => Err(Refused::busy(unready.sentence())),
+        Answer::Proposed(Err(unready)) => Err(Refused::from(unready)),
         other => Err(super::unexpected(&other)),
     }
 }

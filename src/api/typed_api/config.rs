@@ -91,7 +91,7 @@ fn decided(answer: Answer) -> Outcome<()> {
         Answer::Proposed(Ok(Decision::Refused(refused))) => {
             Err(validate::read::refused(refused).into())
         }
-        Answer::Proposed(Err(unready)) => Err(Refused::busy(unready.sentence()).into()),
+        Answer::Proposed(Err(unready)) => Err(Refused::from(unready).into()),
         _ => Err(Refusal::new(Status::Internal, "internal error: unexpected response type")),
     }
 }

@@ -105,7 +105,7 @@ fn message_of(event: &event::Event) -> Event {
             Subject::Config(ConfigEvent {
                 key: Some(Key { namespace, group, data_id }),
                 gray: gray.to_string(),
-                md5: md5.map(super::config::hex).unwrap_or_default(),
+                md5: md5.map(|md5| md5.to_hex()).unwrap_or_default(),
                 user: author.user.to_string(),
                 client_ip: author.ip.to_string(),
             })

@@ -129,7 +129,7 @@ fn decided(answer: Answer) -> Outcome<()> {
         Answer::Proposed(Ok(Decision::Refused(refused))) => {
             Err(Refused::new(Reason::Invalid, refused.code, refused.text).into())
         }
-        Answer::Proposed(Err(unready)) => Err(Refused::busy(unready.sentence()).into()),
+        Answer::Proposed(Err(unready)) => Err(Refused::from(unready).into()),
         other => Err(strange(&other)),
     }
 }

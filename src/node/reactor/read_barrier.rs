@@ -12,7 +12,7 @@ use crate::telemetry::metrics;
 use nacre_runtime::executor;
 use nacre_shards::durable::question::{StateQuery, StateReply};
 use nacre_shards::key::ConnKey;
-use nacre_shards::message::answer::{Answer, Refused};
+use nacre_shards::message::answer::{Answer, Refused, Unavailable};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::reset::{Reset, Which};
 use nacre_storage::raft::runtime::{OnceSender, once};
@@ -45,7 +45,8 @@ impl ReadError {
 
 impl From<ReadError> for Refused {
     fn from(error: ReadError) -> Self {
-        Refused::busy(error.text())
+        let cause = (error == ReadError::Unconfirmed).then_some(Unavailable::UnconfirmedRead);
+        Refused { cause, ..Refused::busy(error.text()) }
     }
 }
 

@@ -467,7 +467,7 @@ impl Durable {
             Some((group.try_with(|replica| replica.state.look(&question))?, group))
         });
         let Some((lookup, group)) = found else {
-            return answer(Answer::Refused(Refused::busy(Uncommitted::Starting.sentence())));
+            return answer(Answer::Refused(Uncommitted::Starting.into()));
         };
         let rows = match lookup {
             Lookup::StateReply(known) => return answer(Answer::StateReply(Box::new(known))),

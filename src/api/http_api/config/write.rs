@@ -11,6 +11,7 @@ use nacre_shards::durable::version::COMMENTS;
 use nacre_shards::key::{ConfigName, PUBLIC};
 use nacre_shards::message;
 use nacre_shards::message::answer::Reason;
+use nacre_shards::message::answer::Unavailable;
 use nacre_shards::message::call::Call;
 use nacre_shards::validate;
 use nacre_transport::http1::reply;
@@ -55,7 +56,8 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> Answered {
 /// Names the comment as the reason if the cluster version is too low for it. A retry cannot
 /// succeed, so the status is not 503.
 pub fn explain_comment(input: &Input<'_>, refused: Refused) -> Refused {
-    if input.get("comment").is_none() || refused.text != Uncommitted::ClusterVersion.sentence() {
+    let is_too_old = refused.cause == Some(Unavailable::Write(Uncommitted::ClusterVersion));
+    if input.get("comment").is_none() || !is_too_old {
         return refused;
     }
     Refused::invalid(format!(

@@ -6,13 +6,13 @@ use super::registration::Registration;
 use super::request::Request;
 use crate::http_api::{Api, of_body};
 use nacre_node::audit::scope;
-use nacre_node::reactor::read_barrier::ReadError;
 use nacre_proto::code::Code;
 use nacre_proto::naming::Instance;
 use nacre_proto::text::Pairs;
 use nacre_shards::auth::Action;
 use nacre_shards::durable::answer::Uncommitted;
 use nacre_shards::key::ServiceKey;
+use nacre_shards::message::answer::Unavailable;
 use nacre_shards::message::answer::{Reason, Refused};
 use nacre_shards::message::call::{self, Call};
 use nacre_shards::naming::host::Host;
@@ -30,11 +30,11 @@ pub const BODY_BYTES_MAX: usize = 64 * 1024;
 const CLUSTER_REUSE_THRESHOLD: usize = 256;
 
 /// Errors that end with a leader election.
-const TRANSIENT: [&str; 4] = [
-    Uncommitted::NoLeader.sentence(),
-    Uncommitted::Unknown.sentence(),
-    Uncommitted::Full.sentence(),
-    ReadError::Unconfirmed.text(),
+const TRANSIENT: [Option<Unavailable>; 4] = [
+    Some(Unavailable::Write(Uncommitted::NoLeader)),
+    Some(Unavailable::Write(Uncommitted::Unknown)),
+    Some(Unavailable::Write(Uncommitted::Full)),
+    Some(Unavailable::UnconfirmedRead),
 ];
 
 pub async fn register(
@@ -51,7 +51,7 @@ pub async fn register(
     loop {
         let attempt = pin!(write(request, &key, &registration));
         match scope(request.audit.clone(), attempt).await {
-            Err(error) if TRANSIENT.contains(&&*error.text) && request.backoff().await => {}
+            Err(error) if TRANSIENT.contains(&error.cause) && request.backoff().await => {}
             result => return result,
         }
     }
