@@ -300,7 +300,7 @@ impl OwnerState {
         }
         match self.put(now, key, publisher, publication) {
             Ok(_) => done(waiter, answer),
-            Err(text) if waiter.stream != 0 => CoreReply::Answer {
+            Err(text) if waiter.response_stream().is_some() => CoreReply::Answer {
                 waiter,
                 body: response::naming::exception(Code::InvalidParam.number(), &text),
             },
@@ -389,7 +389,7 @@ impl OwnerState {
 
     fn withdraw(&mut self, now: Now, waiter: Waiter, key: &ServiceKey) -> CoreReply {
         if let Some(id) = self.services.find(key) {
-            let cause = if waiter.stream == 0 { Cause::Disconnect } else { Cause::Request };
+            let cause = waiter.response_stream().map_or(Cause::Disconnect, |_| Cause::Request);
             if cause == Cause::Disconnect && self.retention.is_still_moving(id, waiter.conn.into())
             {
                 self.retain(now, key, waiter.conn.into(), Retain::Disconnected);
@@ -659,9 +659,9 @@ fn nobody(key: &ServiceKey, revision: u64, showing: ViewContext<'_>) -> Arc<View
 }
 
 fn done(waiter: Waiter, body: fn() -> crate::message::body::Body) -> CoreReply {
-    match waiter.stream {
-        0 => CoreReply::Confirmed,
-        _ => CoreReply::Answer { waiter, body: body() },
+    match waiter.response_stream() {
+        None => CoreReply::Confirmed,
+        Some(_) => CoreReply::Answer { waiter, body: body() },
     }
 }
 

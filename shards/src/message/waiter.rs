@@ -1,6 +1,7 @@
 //! Where a response goes, and of which type it is.
 
 use crate::key::{ConnKey, Home};
+use std::num::NonZeroU32;
 
 /// What a proposal is for. Determines the type of the response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,6 +46,11 @@ impl Waiter {
     /// For a request of a core's own, whose response is dropped.
     pub const fn nobody(home: Home) -> Self {
         Self { conn: ConnKey::of_ticket(home, 0), stream: 0 }
+    }
+
+    /// The stream that receives the response; `None` if no response is sent.
+    pub const fn response_stream(self) -> Option<NonZeroU32> {
+        NonZeroU32::new(self.stream)
     }
 }
 
