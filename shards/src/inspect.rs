@@ -271,10 +271,11 @@ impl OwnerState {
         let mut rows = Vec::new();
         let mut visits = INSPECTION_VISITS_MAX;
         let mut slot = from;
-        let end = self.service_slots();
+        let end = self.services().slots();
         while slot < end && visits > 0 && rows.len() < wanted.rows() {
             visits -= 1;
-            if let Some(service) = self.service_at(slot).filter(|service| wanted.names(service)) {
+            if let Some(service) = self.services().at(slot).filter(|service| wanted.names(service))
+            {
                 // To count an instance takes an eighth of the time of a record, so a service with
                 // 100,000 ends the query.
                 let counted = service.counted().map_or_else(|| service.counts().instances, |_| 0);
@@ -296,11 +297,11 @@ impl OwnerState {
         };
         let (mut slot, mut skipped) = from;
         let (mut visits, mut room) = (INSPECTION_VISITS_MAX, INSPECTION_ROWS_MAX);
-        let end = self.service_slots();
+        let end = self.services().slots();
         let mut rows = Vec::new();
         while slot < end && visits > 0 {
             visits -= 1;
-            if let Some(service) = self.service_at(slot).filter(is_meant) {
+            if let Some(service) = self.services().at(slot).filter(is_meant) {
                 // Skipping instances that earlier responses contained costs an eighth of a record
                 // each.
                 visits = visits.saturating_sub(skipped as usize / 8);

@@ -7,65 +7,85 @@
 //!   [`OwnerState::drain`] turns them into messages when there is room. The latest state wins, and
 //!   no change is lost.
 //! * Nothing here is done per subscriber, and a list is encoded only when it is needed.
+//!
+//! [`OwnerState`] routes requests and timers to its components, whose state is private.
+
+/// Borrows the fields that make up a `Context`, and leaves the other components free.
+macro_rules! context {
+    ($owner:expr, $now:expr) => {
+        $crate::owner::Context::new(
+            $now,
+            &$owner.env,
+            &mut $owner.wheel,
+            &mut $owner.services,
+            &mut $owner.health,
+        )
+    };
+}
 
 mod admission;
 mod api;
-mod asking;
 pub mod beat;
 pub mod checker;
-pub mod checks;
-mod connectionless;
+mod context;
 pub mod directory;
 mod distro;
 mod edit;
 mod endings;
+mod environment;
 mod events;
-pub mod exchange;
+mod exchange;
 pub mod handover;
 mod health;
+mod heartbeats;
 pub mod journal;
 mod list_readers;
 mod listing;
 pub mod poller;
-mod registrations;
+mod proposals;
 mod replicated;
+mod requests;
 mod retention;
 mod settings;
+mod table;
 pub mod unsaved;
 
-use crate::budget::quota::account;
-use crate::budget::usage::Ledger;
+use crate::config::table::Tables;
 use crate::counts::ServiceCounts;
-use crate::key::{ClientKey, Core, Home, Map, ServiceKey};
-use crate::limits::CHANGES_PER_TURN_MAX;
-use crate::message::effect::Effect;
-use crate::message::event::Cause;
-use crate::message::waiter::{QueryPurpose, Waiter};
-use crate::message::{CoreReply, CoreRequest, ResponseWriter, Retain};
-use crate::naming::host::{Host, Publication};
-use crate::naming::namespace_revisions::NamespaceRevisions;
-use crate::naming::publishers::Put;
+use crate::distro::link::LinkReply;
+use crate::distro::{Members, Reply, Request, Route};
+use crate::health::check::{Outcome, Tally, Ticket};
+use crate::key::{Core, Map, ServiceKey};
+use crate::limits::LOOKS_PER_TURN_MAX;
+use crate::message::answer::{Answer, Refused};
+use crate::message::checked_call::CheckedCall;
+use crate::message::effect::{Effect, Effects};
+use crate::message::waiter::Waiter;
+use crate::message::{CoreReply, CoreRequest, ResponseWriter};
+use crate::naming::host::Host;
 use crate::naming::rules::Rules;
-use crate::naming::services::{Service, ServiceId, Services, ViewContext};
-use crate::naming::view::{Filter, Frame, View};
+use crate::naming::services::{Service, Services};
 use crate::owner::beat::{BeatRow, HeartbeatTable};
 use crate::owner::checker::Checks;
+use crate::owner::context::Context;
 use crate::owner::directory::Directory;
+use crate::owner::distro::Distro;
+use crate::owner::environment::Environment;
 use crate::owner::events::EventRecorder;
-use crate::owner::exchange::Exchange;
+use crate::owner::health::{HealthChecks, asking};
+use crate::owner::heartbeats::Heartbeats;
 use crate::owner::list_readers::ListReaders;
-use crate::owner::listing::Listing;
 use crate::owner::poller::Pollers;
+use crate::owner::proposals::Proposals;
 use crate::owner::replicated::Log;
+use crate::owner::requests::done;
 use crate::owner::retention::Retention;
-use crate::owner::unsaved::Unsaved;
+use crate::owner::table::ServiceTable;
 use crate::response;
 use crate::time::Now;
-use crate::wheel::Wheel;
+use crate::wheel::{Timer, Wheel};
 use ahash::RandomState;
-use nacre_proto::code::Code;
-use nacre_proto::request::Kind;
-use std::collections::VecDeque;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 /// How many messages may be sent now, by core index. [`OwnerState::drain`] counts them down.
@@ -87,76 +107,21 @@ impl Room {
 /// The services this core owns, and the names it keeps as a directory core.
 #[derive(Debug)]
 pub struct OwnerState {
-    core: Core,
-    map: Map,
-    rules: Rules,
-    hasher: RandomState,
-    services: Services,
-    directory: Directory,
-    changes: Changes,
-    listing: Listing,
-    publications: usize,
-    instances: usize,
-    /// What each namespace uses for ephemeral instances on this core.
-    ledger: Ledger,
-    /// The replicated state of these services, and commands to be proposed.
-    log: Log,
-    heartbeats: HeartbeatTable,
-    checks: Checks,
-    /// What other nodes must be told. `None` on a node that runs alone.
-    distro: Option<Exchange>,
-    retention: Retention,
-    unsaved: Unsaved,
-    pub(crate) events: EventRecorder,
-    pub(crate) list_readers: ListReaders,
-    /// Health changes found by checks are proposed together, not before this time; in running time
-    /// of the process, ms.
-    flips_at_ms: u64,
-    pollers: Pollers,
-    /// `cacheMillis` from the settings; a switch may override it.
-    set_cache_ms: u64,
+    env: Environment,
     wheel: Wheel,
-    /// Total time the process was stalled, ms. It does not count towards clients' timeouts.
-    pub(crate) stalled_ms: u64,
+    services: ServiceTable,
+    directory: Directory,
+    log: Log,
+    proposals: Proposals,
+    heartbeats: Heartbeats,
+    health: HealthChecks,
+    /// `None` on a node that runs alone.
+    distro: Option<Distro>,
+    retention: Retention,
+    pollers: Pollers,
+    pub(crate) list_readers: ListReaders,
     /// The node is stopping: clients cannot send heartbeats any more, so none is removed for that.
     stopping: bool,
-    silent: u64,
-    expired: u64,
-}
-
-/// Home cores and polling clients that have not been sent the latest state.
-#[derive(Debug)]
-struct Changes {
-    /// Per home core: services it has not been sent the latest state of. Each at most once.
-    dirty: Vec<VecDeque<ServiceId>>,
-    /// The number of entries in `dirty`.
-    dirty_count: usize,
-    /// Services whose polling clients have not been sent the latest state. Each at most once.
-    polled: VecDeque<ServiceId>,
-    /// The highest revision given to a change.
-    revision: u64,
-    /// New revisions are higher than this one.
-    floor: u64,
-    namespaces: Arc<NamespaceRevisions>,
-}
-
-impl Changes {
-    /// Gives a service a new revision, and queues it for its interested home cores and polling
-    /// clients.
-    fn change(&mut self, now: Now, id: ServiceId, service: &mut Service) {
-        service.changed(now.tick_ms, now.unix_ms.max(self.floor + 1));
-        self.revision = self.revision.max(service.revision);
-        self.namespaces.advance(service.key.namespace());
-        for home in service.interest.iter() {
-            if service.dirty.insert(home) {
-                self.dirty[usize::from(home.0)].push_back(id);
-                self.dirty_count += 1;
-            }
-        }
-        if service.pollers.is_some() && !std::mem::replace(&mut service.pollers_queued, true) {
-            self.polled.push_back(id);
-        }
-    }
 }
 
 impl OwnerState {
@@ -164,89 +129,97 @@ impl OwnerState {
     /// same behaviour.
     pub fn new(core: Core, map: Map, seed: u64, rules: Rules) -> Self {
         let hasher = RandomState::with_seeds(seed, !seed, seed.rotate_left(32), 0x6e61_6372_6500);
-        let cores = usize::from(map.cores);
+        let env = Environment::new(core, map, hasher.clone(), rules);
         Self {
-            core,
-            map,
-            services: Services::new(hasher.clone()),
-            directory: Directory::new(cores, hasher.clone(), &rules),
-            heartbeats: HeartbeatTable::new(hasher.clone()),
-            checks: Checks::new(hasher.clone(), seed),
-            flips_at_ms: 0,
+            wheel: Wheel::default(),
+            services: ServiceTable::new(&env),
+            directory: Directory::new(usize::from(map.cores), hasher.clone(), &env.rules),
+            log: Log::new(core, map),
+            proposals: Proposals::default(),
+            heartbeats: Heartbeats::new(hasher.clone()),
+            health: HealthChecks::new(&env, seed),
             distro: None,
             retention: Retention::default(),
-            unsaved: Unsaved::default(),
-            events: EventRecorder::new(core, hasher.clone()),
+            pollers: Pollers::new(hasher),
             list_readers: ListReaders::default(),
-            pollers: Pollers::new(hasher.clone()),
-            set_cache_ms: rules.cache_ms,
-            hasher,
-            changes: Changes {
-                dirty: vec![VecDeque::new(); cores],
-                dirty_count: 0,
-                polled: VecDeque::new(),
-                revision: 0,
-                floor: 0,
-                namespaces: Arc::default(),
-            },
-            listing: Listing::new(map, &rules),
-            publications: 0,
-            instances: 0,
-            ledger: Ledger::default(),
-            log: Log::new(core, map),
-            wheel: Wheel::default(),
-            stalled_ms: 0,
             stopping: false,
-            silent: 0,
-            expired: 0,
-            rules,
+            env,
         }
     }
 
-    /// From now on only higher revisions are used: clients may have seen this one before a restart,
-    /// or on another node.
+    /// Sets the tables with the replicated state; to be called before the first message.
+    pub fn read_from(&mut self, tables: Arc<Tables>) {
+        self.services.read_from(&tables);
+        self.env.tables = tables;
+    }
+
+    /// This node has others beside it.
+    pub fn replicate(&mut self) {
+        self.distro = Some(Distro::new(self.env.core));
+        self.env.members = Some(Members::default());
+        self.services.replicate(&self.env);
+        self.log.block_cleanup_until_assessed();
+    }
+
+    /// Starts reporting changes for health checks. Existing instances count as changed.
+    pub fn watch_checks(&mut self) {
+        self.health.watch_checks(&mut self.services);
+    }
+
+    /// Makes all further revisions higher than this one.
     pub fn begin_above(&mut self, revision: u64) {
-        self.changes.floor = self.changes.floor.max(revision);
-        self.services.raise_floor(revision);
+        self.services.begin_above(revision);
     }
 
     /// The highest revision that was shown.
     pub fn highest_revision(&self) -> u64 {
-        self.changes.revision.max(self.services.created()).max(self.services.floor() + 1)
+        self.services.highest_revision()
+    }
+
+    /// Applies changes of the replicated state.
+    pub fn catch_up(&mut self, now: Now) {
+        self.log.catch_up(&mut context!(self, now), &mut self.heartbeats);
     }
 
     /// Carries out one request of a home (or owner) core. The result is its one response, for
     /// `from`.
     pub fn handle(&mut self, now: Now, from: Core, core_request: CoreRequest) -> CoreReply {
         self.catch_up(now);
+        let cx = &mut context!(self, now);
         match core_request {
             CoreRequest::Publish { waiter, service, publication } => {
-                self.publish(now, waiter, &service, publication)
+                requests::publish(cx, &mut self.retention, waiter, &service, publication)
             }
-            CoreRequest::Withdraw { waiter, service } => self.withdraw(now, waiter, &service),
+            CoreRequest::Withdraw { waiter, service } => {
+                requests::withdraw(cx, &mut self.retention, waiter, &service)
+            }
             CoreRequest::Retain { conn, service, why } => {
-                self.retain(now, &service, conn.into(), why);
+                self.retention.retain(cx, &service, conn.into(), why);
                 CoreReply::Confirmed
             }
             CoreRequest::Release { waiter, service, address } => {
-                self.release_locally(now, &service, &address.0, address.1);
+                self.retention.release_locally(cx, &service, &address.0, address.1);
                 done(waiter, response::naming::deregistered)
             }
             CoreRequest::Query { waiter, service, filter, purpose } => {
-                self.query(now, (from, waiter), &service, &filter, purpose)
+                requests::query(cx, (from, waiter), &service, &filter, purpose)
             }
             CoreRequest::Subscribe { waiter, service, filter } => {
-                debug_assert_eq!(self.map.owner(&service).0, self.core, "another core's service");
-                let (_, record) = self.services.get_or_create(&service, now.unix_ms);
+                debug_assert_eq!(
+                    cx.env.map.owner(&service).0,
+                    cx.env.core,
+                    "another core's service"
+                );
+                let (_, record) = cx.services.get_or_create(&service, now.unix_ms);
                 record.interest.insert(from);
-                let view = record.view(showing(&self.rules, &self.hasher));
+                let view = record.view(cx.env.showing());
                 CoreReply::Subscribed { waiter, service, filter, view }
             }
             CoreRequest::Uninterested { service } => {
-                if let Some(id) = self.services.find(&service) {
-                    let record = self.services.get(id).expect("indexed services exist");
+                if let Some(id) = cx.services.find(&service) {
+                    let record = cx.services.get(id).expect("indexed services exist");
                     record.interest.remove(from);
-                    self.services.remove_idle(id);
+                    cx.services.remove_idle(id);
                 }
                 CoreReply::Confirmed
             }
@@ -280,270 +253,132 @@ impl OwnerState {
         }
     }
 
-    fn publish(
+    /// Carries out a request of the cluster's links. `None` if it is answered later, by
+    /// [`Self::drain`].
+    pub fn distro(
         &mut self,
         now: Now,
+        from: Core,
         waiter: Waiter,
-        key: &ServiceKey,
-        publication: Box<Publication>,
-    ) -> CoreReply {
-        let (kind, answer): (_, fn() -> _) = match *publication {
-            Publication::One(_) => (Kind::Instance, response::naming::registered),
-            Publication::Batch(_) => (Kind::BatchInstance, response::naming::batch),
-        };
-        let publisher = waiter.conn.into();
-        if let Err(rejection) = self.admit(key, Some(publisher), &publication) {
-            let is_published =
-                self.service(key).is_some_and(|it| it.publishers.get(publisher).is_some());
-            let unpublished = (!is_published).then(|| key.clone());
-            return CoreReply::Rejected { waiter, kind, rejection, unpublished };
-        }
-        match self.put(now, key, publisher, publication) {
-            Ok(_) => done(waiter, answer),
-            Err(text) if waiter.response_stream().is_some() => CoreReply::Answer {
-                waiter,
-                body: response::naming::exception(Code::InvalidParam.number(), &text),
-            },
-            Err(_) => CoreReply::Confirmed,
-        }
-    }
-
-    /// Sets what a client of this node publishes. `Err` is Nacos' text if the service is
-    /// persistent.
-    fn put(
-        &mut self,
-        now: Now,
-        key: &ServiceKey,
-        publisher: ClientKey,
-        publication: Box<Publication>,
-    ) -> Result<ServiceId, String> {
-        let id = self.put_version(now, key, publisher, publication, 0)?;
-        self.supersede_locally(now, id, publisher);
-        Ok(id)
-    }
-
-    /// The same for a client of another node, which has given it a version.
-    fn put_version(
-        &mut self,
-        now: Now,
-        key: &ServiceKey,
-        publisher: ClientKey,
-        publication: Box<Publication>,
-        version: u32,
-    ) -> Result<ServiceId, String> {
-        debug_assert_eq!(self.map.owner(key).0, self.core, "another core's service");
-        let (id, service) = self.services.get_or_create(key, now.unix_ms);
-        if !service.takes_clients(now.tick_ms) {
-            let what = match *publication {
-                Publication::One(_) => "register",
-                Publication::Batch(_) => "batch register",
-            };
-            return Err(format!(
-                "Current service {} is persistent service, can't {what} ephemeral instance.",
-                key.grouped()
-            ));
-        }
-        let first = !service.is_published();
-        let instances = publication.hosts().len();
-        let asks = asking::asks(publisher, &publication);
-        let asked = self.checks.has_clients().then(|| asking::asking(service, publisher));
-        let earlier = self.events.earlier(service, publisher);
-        let old = service.publishers.get(publisher).map(|old| old.footprint(key));
-        self.ledger.add(account(key), publication.footprint(key) - old.unwrap_or_default());
-        let put = service.publishers.put(publisher, publication, &self.hasher);
-        if let Some(distro) = &mut self.distro
-            && (put != Put::Same || version != 0)
-        {
-            let version = if version == 0 { distro.next_version() } else { version };
-            let before = service.publishers.set_version(publisher, version);
-            distro.changed(key, publisher, before, version);
-        } else if version != 0 {
-            // The flags of an instance from the last run.
-            service.publishers.set_version(publisher, version);
-        }
-        if put != Put::Same || version != 0 {
-            self.unsaved.record(key, publisher);
-        }
-        match put {
-            Put::Same => return Ok(id),
-            Put::First => self.publications += 1,
-            Put::Replaced(before) => self.instances -= before,
-        }
-        self.instances += instances;
-        if first {
-            service.listed = true;
-            self.listing.queue_name(id, service);
-        }
-        self.changes.change(now, id, service);
-        if let Some(earlier) = earlier {
-            let is_remote = matches!(publisher, ClientKey::Remote { .. });
-            let cause = if is_remote { Cause::Node } else { Cause::Request };
-            self.events.record_publication(now, (service, publisher), &earlier, cause);
-        }
-        let asked = asked.unwrap_or_default();
-        if asks || !asked.is_empty() {
-            self.follow_asking(now, (id, publisher), &asked);
-        }
-        Ok(id)
-    }
-
-    fn withdraw(&mut self, now: Now, waiter: Waiter, key: &ServiceKey) -> CoreReply {
-        if let Some(id) = self.services.find(key) {
-            let cause = waiter.response_stream().map_or(Cause::Disconnect, |_| Cause::Request);
-            if cause == Cause::Disconnect && self.retention.is_still_moving(id, waiter.conn.into())
-            {
-                self.retain(now, key, waiter.conn.into(), Retain::Disconnected);
-            } else {
-                self.take(now, id, waiter.conn.into(), cause);
+        request: Request,
+        out: &mut Vec<Effect>,
+    ) -> Option<CoreReply> {
+        let cx = &mut context!(self, now);
+        let (heartbeats, retention) = (&mut self.heartbeats, &mut self.retention);
+        let reply = match request {
+            Request::Changes => {
+                let earlier = self.distro.as_mut()?.ask(from, waiter);
+                debug_assert!(earlier.is_none(), "one request for changes at a time");
+                return None;
             }
-        }
-        done(waiter, response::naming::deregistered)
-    }
-
-    /// Removes what a client publishes.
-    fn take(&mut self, now: Now, id: ServiceId, publisher: ClientKey, cause: Cause) {
-        let Some(service) = self.services.get(id) else { return };
-        let Some((version, publication)) = service.publishers.versioned(publisher) else { return };
-        self.ledger.add(account(&service.key), -publication.footprint(&service.key));
-        let earlier = self.events.earlier(service, publisher);
-        let asked = self.checks.has_clients().then(|| asking::asking(service, publisher));
-        let Some(instances) = service.publishers.withdraw(publisher, &self.hasher) else { return };
-        if let Some(distro) = &mut self.distro {
-            match cause {
-                // The others see by themselves that it has moved. Told by this node, they might
-                // hear that it is gone before they hear where it is.
-                Cause::Node => distro.note(&service.key, publisher, version, 0),
-                _ => distro.changed(&service.key, publisher, version, 0),
+            Request::Compare => {
+                cx.services.exchange_mut()?.compare();
+                Reply::Taken { differ: Vec::new() }
             }
-        }
-        self.unsaved.record(&service.key, publisher);
-        self.publications -= 1;
-        self.instances -= instances;
-        self.changes.change(now, id, service);
-        if !service.is_published() {
-            self.listing.queue_name(id, service);
-            self.listing.queue_cleaning(id, service);
-        }
-        if let Some(earlier) = earlier {
-            self.events.record_publication(now, (service, publisher), &earlier, cause);
-        }
-        if let Some(asked) = asked.filter(|asked| !asked.is_empty()) {
-            self.follow_asking(now, (id, publisher), &asked);
-        }
-    }
-
-    fn query(
-        &mut self,
-        now: Now,
-        (from, waiter): (Core, Waiter),
-        key: &ServiceKey,
-        filter: &Filter,
-        purpose: QueryPurpose,
-    ) -> CoreReply {
-        let showing = showing(&self.rules, &self.hasher);
-        let mut followed = None;
-        let info = match self.services.find(key) {
-            Some(id) => {
-                let service = self.services.get(id).expect("indexed services exist");
-                let view = service.view(showing);
-                followed = service.interest.contains(from).then_some(view.revision);
-                if filter.clusters.as_deref() == Some("") && !filter.healthy_only {
-                    view.body(filter)
-                } else if purpose == QueryPurpose::Query
-                    && let Err(rejection) = self.log.tables.budget().admit_buffer(view.bytes())
-                {
-                    let refusal = response::naming::Refusal::from(rejection);
-                    let body = refusal.body(nacre_proto::request::Kind::ServiceQuery);
-                    return CoreReply::Answer { waiter, body };
-                } else {
-                    service.bodies().get(&view, filter)
+            Request::Members(members) => {
+                *self.env.members.as_mut()? = members;
+                Reply::Done
+            }
+            Request::Reachability(reachability) => {
+                self.log.block_cleanup(now, reachability.blocks_cleanup);
+                self.env.reachability = reachability;
+                Reply::Done
+            }
+            Request::Conditions => Reply::Conditions(self.env.reachability.conditions),
+            Request::Carry { from, call } => self.carry(now, from, &call),
+            Request::Ask { to, question } => {
+                if self.distro.as_mut().is_some_and(|it| it.ask_node(from, waiter, to, question)) {
+                    return None;
                 }
+                let answer = Answer::Refused(Refused::busy("Too many pending forwarded calls."));
+                return Some(CoreReply::Opened { waiter, answer });
             }
-            None => {
-                let revision = self.services.absent_revision(now.unix_ms);
-                nobody(key, revision, showing).body(filter)
+            Request::Answered { call, answer } => {
+                if let Some(distro) = &mut self.distro {
+                    distro.answered(call, answer, out);
+                }
+                Reply::Done
             }
+            Request::Slots { slots, after } => {
+                distro::whole_slots(cx.env.core, cx.services, &slots, after)
+            }
+            Request::Edits => cx.services.take_unsaved(cx.env),
+            Request::Published { from } => distro::snapshot_page(cx.services, from),
+            Request::Held { peer, from } => distro::held_page(cx.services, peer, from),
+            Request::Take { peer, items, digests } => {
+                distro::take_items(cx, heartbeats, retention, peer, &items);
+                let compared = cx.services.exchange_mut().zip(digests);
+                let differ = compared.map(|(own, digests)| own.differ(peer, &digests));
+                Reply::Taken { differ: differ.unwrap_or_default() }
+            }
+            Request::Departed { peer, is_gone } => {
+                retention.set_departed(peer, is_gone);
+                Reply::Done
+            }
+            Request::Forget { peer, from, part } => retention.forget_some(cx, peer, from, part),
+            Request::Link(request) => Reply::Link(match &mut self.distro {
+                Some(distro) => {
+                    distro.link_request(cx, heartbeats, retention, (from, waiter), request)?
+                }
+                None => LinkReply::Closed,
+            }),
         };
-        let body = match purpose {
-            QueryPurpose::Query => response::naming::query(info),
-            QueryPurpose::Unsubscribe => response::naming::subscribe(info),
+        Some(CoreReply::Opened { waiter, answer: Answer::Distro(Box::new(reply)) })
+    }
+
+    /// Whether another node is responsible for the client of this call. Then it is handed over, and
+    /// answered later.
+    pub fn hand_over(&mut self, from: Core, waiter: Waiter, order: &CheckedCall) -> bool {
+        self.distro.as_mut().is_some_and(|distro| distro.hand_over(&self.env, from, waiter, order))
+    }
+
+    /// Carries out a call that another node has handed over.
+    fn carry(&mut self, now: Now, from: u64, call: &[u8]) -> Reply {
+        let answer = match handover::decode(call) {
+            Ok(order) => self.open_via(now, order, Route::via(from)),
+            Err(why) => Answer::Refused(Refused::busy(why)),
         };
-        match followed {
-            Some(revision) => CoreReply::Queried { waiter, service: key.clone(), revision, body },
-            None => CoreReply::Answer { waiter, body },
-        }
+        Reply::Carried { answer: handover::encode_answer(&answer).into() }
     }
 
     /// Emits the `CoreReply::Changed`, `CoreReply::NameChanged` and `CoreRequest::Named` messages
-    /// that are due and have room, at most [`CHANGES_PER_TURN_MAX`] of each per core. Messages to
+    /// that are due and have room, at most `CHANGES_PER_TURN_MAX` of each per core. Messages to
     /// this core itself are included; the shard handles them. True if something has to wait, for
     /// room or because its large list was built just before. What exceeds the limit per turn shows
     /// only in [`Self::pending`].
     pub fn drain(&mut self, now: Now, room: &mut Room, out: &mut Vec<Effect>) -> bool {
-        let mut blocked = false;
-        for core in 0..self.changes.dirty.len() {
-            blocked |= self.drain_changes(now, core, &mut room.replies[core], out);
-            if self.listing.drain(core, &mut self.services, &mut room.requests[core], out) {
-                self.list_readers.changed();
-            }
-            let dirty = !self.changes.dirty[core].is_empty() && self.log.is_push_enabled();
-            blocked |= room.replies[core] == 0 && dirty;
-            blocked |= room.requests[core] == 0 && self.listing.is_pending_for(core);
-        }
+        let capacity = (&mut room.replies[..], &mut room.requests[..]);
+        let mut blocked =
+            self.services.drain(now, &self.env, capacity, &mut self.list_readers, out);
         self.drain_distro(now, out);
-        self.events.drain(now, out);
+        self.services.events().drain(now, out);
         self.list_readers.drain(now, out);
-        blocked |= self.drain_proposals(room, out);
-        blocked |= self.drain_pollers(now, out);
+        blocked |= self.proposals.drain_proposals(&self.env, &mut room.requests, out);
+        blocked |= !self.stopping && self.pollers.drain_pollers(&mut context!(self, now), out);
         blocked | self.directory.drain(&mut room.replies, out)
     }
 
-    /// True if a service has to wait before its list is built again.
-    fn drain_changes(
-        &mut self,
-        now: Now,
-        core: usize,
-        room: &mut usize,
-        out: &mut Vec<Effect>,
-    ) -> bool {
-        let home = Core(core as u16);
-        let mut paced = false;
-        if self.changes.dirty[core].is_empty() || !self.log.is_push_enabled() {
-            return false;
+    fn drain_distro(&mut self, now: Now, out: &mut Vec<Effect>) {
+        if let Some(distro) = &mut self.distro {
+            distro.drain_distro(&mut context!(self, now), out);
         }
-        for _ in 0..CHANGES_PER_TURN_MAX.min(*room).min(self.changes.dirty[core].len()) {
-            let Some(id) = self.changes.dirty[core].pop_front() else { break };
-            self.changes.dirty_count -= 1;
-            let Some(service) = self.services.get(id) else { continue };
-            if !service.interest.contains(home) {
-                service.dirty.remove(home);
-                continue;
-            }
-            let view = service.view_to_push(now.tick_ms, showing(&self.rules, &self.hasher));
-            let Some(view) = view else {
-                self.changes.dirty[core].push_back(id);
-                self.changes.dirty_count += 1;
-                paced = true;
-                continue;
-            };
-            service.dirty.remove(home);
-            *room -= 1;
-            let core_reply = CoreReply::Changed { service: service.key.clone(), view };
-            out.push(Effect::CoreReply { to: Home(home), core_reply });
-        }
-        paced
     }
 
     /// Whether [`Self::drain`] has work.
     pub fn pending(&self) -> bool {
-        (self.changes.dirty_count > 0 && self.log.is_push_enabled())
-            || self.listing.pending()
+        let distro = self.distro.as_ref().zip(self.services.exchange());
+        self.services.pending(&self.env)
             || self.directory.pending()
-            || self.log.proposals_wait()
+            || self.proposals.proposals_wait()
             || self.pollers_pending()
-            || self.distro.as_ref().is_some_and(Exchange::pending)
-            || self.events.is_due()
+            || distro.is_some_and(|(distro, exchange)| distro.pending(exchange))
             || self.list_readers.is_due()
+    }
+
+    /// Whether polling clients must be notified.
+    fn pollers_pending(&self) -> bool {
+        let waits = self.pollers.pending() || self.services.has_polled();
+        waits && !self.stopping && self.env.is_push_enabled()
     }
 
     /// Runs the cleaners, in bounded steps. To be called every 100 ms to 1 s; [`Self::drain`] sends
@@ -551,17 +386,91 @@ impl OwnerState {
     pub fn tick(&mut self, now: Now) {
         self.catch_up(now);
         self.directory.tick(now);
-        self.ledger.settle();
-        if let Some(distro) = &mut self.distro {
-            distro.tick(now.tick_ms);
-        }
-        self.end_moves(now);
-        self.expire_retained(now);
-        self.events.tick(now.tick_ms);
+        self.services.tick(now);
+        self.heartbeats.end_moves(&mut context!(self, now));
+        self.retention.expire_retained(&mut context!(self, now));
+        self.services.events().tick(now.tick_ms);
         self.list_readers.tick(now.tick_ms);
-        self.follow_switches();
-        self.care(now);
-        self.listing.clean(now, &mut self.services, &mut self.log, &self.rules);
+        self.env.follow_switches();
+        self.log.care(&mut context!(self, now), &mut self.proposals);
+        self.services.clean(now, &self.env, |id, service| self.log.expire(now, id, service));
+    }
+
+    /// Handles timers that are due, a bounded number at a time. True if something changed.
+    pub fn handle_timers(&mut self, now: Now) -> bool {
+        if self.stopping {
+            return false;
+        }
+        let lived_ms = self.env.run_time_ms(now);
+        let (mut changed, judges) = (false, self.env.is_health_check_enabled());
+        for _ in 0..LOOKS_PER_TURN_MAX {
+            let Some((timer, tick)) = self.wheel.next_due(lived_ms) else { break };
+            match timer {
+                Timer::Check(at) => {
+                    self.health.handle_timer(now, &self.env, &mut self.wheel, at, tick)
+                }
+                Timer::Heartbeat(at) => {
+                    let cx = &mut context!(self, now);
+                    changed |=
+                        self.heartbeats.handle_timer(cx, &mut self.retention, at, tick, judges);
+                }
+                Timer::Poller(at) => {
+                    changed = true;
+                    self.pollers.handle_timer(&mut context!(self, now), at, tick);
+                }
+                _ => debug_assert!(false, "a timer of the home side"),
+            }
+        }
+        changed
+    }
+
+    /// Runs the health checks. True if something was proposed.
+    pub fn check(&mut self, now: Now, effects: &mut Effects) -> bool {
+        let Self { env, wheel, services, proposals, .. } = self;
+        !self.stopping && self.health.check(now, env, wheel, services, proposals, effects)
+    }
+
+    /// A probe ended.
+    pub fn probed(&mut self, now: Now, ticket: Ticket, outcome: Outcome) {
+        if let Some(verdict) = self.health.probed(now, &self.env, &mut self.wheel, ticket, outcome)
+        {
+            asking::judged(&mut self.services, now, &verdict);
+        }
+    }
+
+    /// A datagram was acknowledged.
+    pub fn acknowledged(&mut self, now: Now, from: SocketAddr, number: u64) {
+        let lived_ms = self.env.run_time_ms(now);
+        self.pollers.acknowledged(from, number, lived_ms, &mut self.wheel);
+    }
+
+    /// When [`Self::handle_timers`] or [`Self::check`] has something to do, in `tick_ms`.
+    pub fn next_judged(&self) -> Option<u64> {
+        if self.stopping {
+            return None;
+        }
+        let next = self.wheel.next_ms().map(|lived_ms| lived_ms + self.env.stalled_ms);
+        [next, self.health.next_check(&self.env)].into_iter().flatten().min()
+    }
+
+    /// Whether [`Self::handle_timers`] left timers that are due.
+    pub fn is_late(&self, now: Now) -> bool {
+        !self.stopping && self.wheel.is_due(self.env.run_time_ms(now))
+    }
+
+    /// The node is stopping: clients cannot send heartbeats any more, and nothing is pushed.
+    pub fn stop(&mut self) {
+        self.stopping = true;
+        self.health.stop();
+    }
+
+    /// The process did not run for `gap_ms`. For that time, the node was isolated.
+    pub fn stalled(&mut self, now: Now, gap_ms: u64) {
+        self.env.stalled_ms += gap_ms;
+        if self.distro.is_some() {
+            self.log.restart_cleanup(now);
+            self.heartbeats.stalled(&mut context!(self, now), &mut self.retention, gap_ms);
+        }
     }
 
     /// The number of (service, home core) pairs with interest, for audits.
@@ -570,48 +479,36 @@ impl OwnerState {
         self.services.iter().map(|service| service.interest.iter().count()).sum()
     }
 
-    /// One beyond the highest slot of a service.
-    pub fn service_slots(&self) -> u32 {
-        self.services.slots()
-    }
-
-    /// The service in a slot.
-    pub fn service_at(&self, slot: u32) -> Option<&Service> {
-        self.services.at(slot)
-    }
-
     /// The service of this name.
     pub fn service(&self, key: &ServiceKey) -> Option<&Service> {
-        self.services.at(self.services.find(key)?.slot())
+        self.services.service(key)
     }
 
-    /// The slot of the service of this name.
-    pub(crate) fn slot_of(&self, key: &ServiceKey) -> Option<u32> {
-        self.services.find(key).map(ServiceId::slot)
+    pub(crate) fn services(&self) -> &Services {
+        &self.services
     }
 
-    /// The service of an id, unless it was removed since.
-    pub(crate) fn service_of(&self, id: ServiceId) -> Option<&Service> {
-        self.services.look(id)
+    pub(crate) fn events(&mut self) -> &mut EventRecorder {
+        self.services.events()
     }
 
     pub(crate) fn heartbeats(&self) -> &HeartbeatTable {
-        &self.heartbeats
+        self.heartbeats.table()
     }
 
     /// The record of an instance that is kept alive by heartbeats to this node.
     pub(crate) fn beat_row(&self, key: &ServiceKey, host: &Host) -> Option<BeatRow<'_>> {
         let id = self.services.find(key)?;
-        self.heartbeats.at(self.heartbeats.find(id, host.ip(), host.port())?)
+        self.heartbeats().at(self.heartbeats().find(id, host.ip(), host.port())?)
     }
 
     pub(crate) fn checks(&self) -> &Checks {
-        &self.checks
+        self.health.checks()
     }
 
     /// Whether another node checks the persistent instance at this address.
     pub(crate) fn is_checked_elsewhere(&self, ip: &str, port: i32) -> bool {
-        self.distro.as_ref().is_some_and(|distro| distro.members.other(ip, port).is_some())
+        self.env.members.as_ref().is_some_and(|members| members.other(ip, port).is_some())
     }
 
     pub(crate) fn pollers(&self) -> &Pollers {
@@ -619,49 +516,25 @@ impl OwnerState {
     }
 
     /// For the metrics.
+    pub fn check_tally(&self) -> Tally {
+        self.checks().tally()
+    }
+
+    /// For the metrics.
     pub fn census(&self) -> ServiceCounts {
+        let (silent, expired) = self.heartbeats.timeouts();
         ServiceCounts {
-            services: self.services.len(),
-            publications: self.publications,
-            instances: self.instances,
-            persistent: self.log.instances,
             names: self.directory.names(),
             patterns: self.directory.patterns(),
-            heartbeats: self.heartbeats.len(),
+            heartbeats: self.heartbeats().len(),
             pollers: self.pollers.len(),
-            silent: self.silent,
-            expired: self.expired,
+            silent,
+            expired,
             datagrams: self.pollers.sent,
             datagrams_acknowledged: self.pollers.acknowledged,
             pollers_given_up: self.pollers.given_up,
-            events: self.events.event_count(),
-            readers_refused: self.events.readers_refused,
-            readers_behind: self.events.readers_behind,
+            ..self.services.census()
         }
-    }
-}
-
-fn showing<'a>(rules: &Rules, hasher: &'a RandomState) -> ViewContext<'a> {
-    ViewContext { cache_ms: rules.cache_ms, hasher }
-}
-
-/// The view of a service that is not in the table. It is not stored, so queries for random names
-/// use no memory permanently.
-fn nobody(key: &ServiceKey, revision: u64, showing: ViewContext<'_>) -> Arc<View> {
-    let frame = Frame {
-        service: key,
-        revision,
-        cache_ms: showing.cache_ms,
-        metadata: None,
-        hasher: showing.hasher,
-    };
-    Arc::new(View::build(&frame, std::iter::empty()))
-}
-
-fn done(waiter: Waiter, body: fn() -> crate::message::body::Body) -> CoreReply {
-    match waiter.response_stream() {
-        None => CoreReply::Confirmed,
-        Some(_) => CoreReply::Answer { waiter, body: body() },
     }
 }
 

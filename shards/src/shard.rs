@@ -136,7 +136,7 @@ impl Shard {
                 self.publisher.settled(&changes, epoch);
                 self.publisher.services_settled(self.home.map, self.core, &slots);
                 self.owner.catch_up(now);
-                self.owner.events.record_configs(
+                self.owner.events().record_configs(
                     now,
                     &self.home.config_tables,
                     &changes,
@@ -445,7 +445,7 @@ fn inspected(
 ) -> Option<CoreReply> {
     match look {
         Inspection::Events(_) | Inspection::EventsUnread => {
-            owner.events.read(clock.0, (from, waiter), look)
+            owner.events().read(clock.0, (from, waiter), look)
         }
         Inspection::ListChange { .. } | Inspection::ListUnread => {
             owner.list_readers.handle(clock.0, (from, waiter), &look)

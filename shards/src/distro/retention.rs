@@ -5,7 +5,9 @@ use super::Part;
 use super::control::{Expiry, Stage};
 use super::limits::{HANDOVER_MS, SILENT_SWEEP_MS};
 use super::returns::Returns;
+use crate::key::ClientKey;
 use crate::limits::{DISTRO_FORGET_MS, MEMBER_SILENCE_MS, SLOW_REDO_MS};
+use crate::naming::version::Flags;
 
 /// How much of the cluster a node can see. A client that it does not see may be on any member whose
 /// instances do not arrive.
@@ -230,6 +232,10 @@ impl Departure {
         }
         false
     }
+}
+
+pub fn is_slow_sdk(client: ClientKey, version: u32) -> bool {
+    !client.beats() && Flags::SLOW_REDO.are_in(version)
 }
 
 #[cfg(test)]

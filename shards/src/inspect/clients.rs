@@ -276,7 +276,7 @@ impl OwnerState {
         if !of.is_none_or(is_wanted) {
             return None;
         }
-        let service = self.service_of(instance.service)?;
+        let service = self.services().look(instance.service)?;
         let publication = service.publishers.get(heartbeats.publisher(at))?;
         let cluster = publication.hosts().first()?.cluster().into();
         Some(AddressRow {
@@ -298,7 +298,7 @@ impl OwnerState {
             return None;
         }
         Some(AddressRow {
-            service: self.service_of(poller.service)?.key.clone(),
+            service: self.services().look(poller.service)?.key.clone(),
             address: Address { ip: ip.into(), port },
             role: Role::Polls { agent: poller.agent.into() },
             active_ms: clock.unix_at(poller.seen_ms),
@@ -308,7 +308,7 @@ impl OwnerState {
     fn poller_row(&self, at: u32) -> Option<FollowerRow> {
         let poller = self.pollers().at(at)?;
         Some(FollowerRow {
-            service: self.service_of(poller.service)?.key.clone(),
+            service: self.services().look(poller.service)?.key.clone(),
             id: format!("{}#true", poller.to),
             ip: poller.to.ip().to_string(),
             port: poller.to.port(),
@@ -320,15 +320,17 @@ impl OwnerState {
 
     /// The pollers of the service in this slot, if it matches.
     fn pollers_of(&self, which: &FollowerFilter, slot: u32) -> Option<&[u32]> {
-        let service = self.service_at(slot).filter(|service| which.is_it(&service.key))?;
+        let service = self.services().at(slot).filter(|service| which.is_it(&service.key))?;
         Some(&service.pollers.as_ref()?.0)
     }
 
     /// The range of service slots to visit.
     fn polled_range(&self, which: &FollowerFilter) -> (u32, u32) {
         match which {
-            FollowerFilter::One(key) => self.slot_of(key).map_or((0, 0), |at| (at, at + 1)),
-            FollowerFilter::Like { .. } => (0, self.service_slots()),
+            FollowerFilter::One(key) => {
+                self.services().find(key).map(|id| id.slot()).map_or((0, 0), |at| (at, at + 1))
+            }
+            FollowerFilter::Like { .. } => (0, self.services().slots()),
         }
     }
 }

@@ -7,7 +7,7 @@
 //! changes here only by [`Checks::put`], when the proposal was applied. If a proposal is lost, the
 //! next result leads to another one. No instance is removed for being unhealthy.
 //!
-//! Instances of clients are among them if they ask for it (`owner/asking.rs`). Their results are
+//! Instances of clients are among them if they ask for it (`health/asking.rs`). Their results are
 //! judged at once ([`Verdict`]), by rules of their own.
 //!
 //! All times are running time of the process. A probe that timed out while the process did not run

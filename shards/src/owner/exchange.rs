@@ -1,23 +1,15 @@
 //! What an owner core has to tell other nodes about the publications of this node's clients.
 
-mod links;
-
-use crate::distro::core_links::CoreLinks;
 use crate::distro::digests::SlotDigests;
 use crate::distro::item::{Items, Origin};
 use crate::distro::limits::LINK_COALESCED_MAX;
 use crate::distro::registration::Registration;
-use crate::distro::{Digests, Handover, Item, Members, Peer, QUESTION, REPLY_BYTES, Reply, item};
+use crate::distro::{Digests, Item, Peer, REPLY_BYTES, item};
 use crate::key::{ClientKey, Core, Map, ServiceKey};
-use crate::limits::{DISTRO_CHANGES_MAX, DISTRO_COMPARE_MS, HANDOVERS_MAX};
-use crate::message::checked_call::CheckedCall;
-use crate::message::waiter::Waiter;
+use crate::limits::{DISTRO_CHANGES_MAX, DISTRO_COMPARE_MS};
 use crate::naming::services::Services;
 use crate::naming::version;
-use crate::owner::endings::Endings;
-use crate::owner::handover;
 use crate::time::Now;
-use bytes::Bytes;
 use std::collections::{HashMap, VecDeque};
 
 /// The owner core's side of Distro. Exists only in a cluster.
@@ -34,31 +26,13 @@ pub struct Exchange {
     own: SlotDigests,
     /// The digests of what other nodes have sent.
     others: HashMap<Peer, SlotDigests>,
-    /// The request for changes that waits for some.
-    asked: Option<(Core, Waiter)>,
+
     /// When digests are compared next, by the tick clock, ms.
     compare_at_ms: u64,
     is_due: bool,
-    pub members: Members,
-    pub endings: Endings,
+
     /// How far the clock of any node that was heard is ahead of this one's running time, ms.
     lead_ms: u64,
-    /// Calls to hand over, and those that wait for an answer, by their numbers.
-    calls: Vec<Handover>,
-    answered_later: HashMap<u32, Waiting>,
-    last_call: u32,
-    links: CoreLinks<(Core, Waiter)>,
-    /// Changes go to the links, and not to the Raft core.
-    uses_links: bool,
-}
-
-/// Who waits for the answer of another node.
-#[derive(Debug)]
-pub struct Waiting {
-    pub from: Core,
-    pub waiter: Waiter,
-    /// To a question, not to a client's call.
-    pub is_question: bool,
 }
 
 impl Exchange {
@@ -71,56 +45,12 @@ impl Exchange {
             version: 0,
             own: SlotDigests::new(map, core),
             others: HashMap::new(),
-            asked: None,
+
             compare_at_ms: 0,
             is_due: true,
-            members: Members::default(),
-            endings: Endings::default(),
+
             lead_ms: 0,
-            calls: Vec::new(),
-            answered_later: HashMap::new(),
-            last_call: 0,
-            links: CoreLinks::new(core),
-            uses_links: false,
         }
-    }
-
-    /// Hands a call over to the node that is responsible for its client. Returns false if that is
-    /// this one, or too many calls wait.
-    pub fn hand_over(&mut self, from: Core, waiter: Waiter, order: &CheckedCall) -> bool {
-        let client = handover::client_of(order);
-        let Some(to) = client.and_then(|(ip, port)| self.members.other(ip, port)) else {
-            return false;
-        };
-        let slot = order.service().map_or(0, ServiceKey::slot) as u16;
-        let waiting = Waiting { from, waiter, is_question: false };
-        self.send(waiting, to, slot, || handover::encode(order).into())
-    }
-
-    /// Sends a question to another node. Returns false if too many calls wait.
-    pub fn ask_node(&mut self, from: Core, waiter: Waiter, to: u64, question: Bytes) -> bool {
-        self.send(Waiting { from, waiter, is_question: true }, to, QUESTION, || question)
-    }
-
-    fn send(
-        &mut self,
-        waiting: Waiting,
-        to: u64,
-        slot: u16,
-        encode: impl FnOnce() -> Bytes,
-    ) -> bool {
-        if self.answered_later.len() >= HANDOVERS_MAX {
-            return false;
-        }
-        self.last_call = self.last_call.wrapping_add(1);
-        self.answered_later.insert(self.last_call, waiting);
-        self.calls.push(Handover { to, call: self.last_call, slot, bytes: encode() });
-        true
-    }
-
-    /// Who waits for the answer to a call that was handed over.
-    pub fn waits_for(&mut self, call: u32) -> Option<Waiting> {
-        self.answered_later.remove(&call)
     }
 
     /// A version for a publication that a client of this node has changed.
@@ -185,12 +115,6 @@ impl Exchange {
         self.others.remove(&peer);
     }
 
-    /// Notes a request for changes, which [`Exchange::answer`] answers. Returns an earlier one that
-    /// nobody waits for any more.
-    pub fn ask(&mut self, from: Core, waiter: Waiter) -> Option<(Core, Waiter)> {
-        self.asked.replace((from, waiter))
-    }
-
     /// The time of the clock that is most ahead, as far as this node has heard.
     pub fn clock_ms(&self, now: Now) -> u64 {
         now.unix_ms.max(now.tick_ms + self.lead_ms)
@@ -211,47 +135,16 @@ impl Exchange {
         self.is_due |= now_ms >= self.compare_at_ms;
     }
 
-    /// Whether there is something to send to the links or to the Raft core.
-    pub fn pending(&self) -> bool {
-        self.has_answer() || self.has_changes_for_links() || self.links.is_ready()
-    }
-
-    fn has_changes(&self) -> bool {
+    pub fn has_changes(&self) -> bool {
         self.is_due || !self.waiting.is_empty() || !self.encoded.is_empty()
     }
 
-    fn has_changes_for_links(&self) -> bool {
-        let is_backlogged = self.waiting.len() + self.encoded.len() > LINK_COALESCED_MAX;
-        self.uses_links && self.has_changes() && (is_backlogged || self.links.wants_changes())
-    }
-
-    fn has_answer(&self) -> bool {
-        let has_changes = !self.uses_links && self.has_changes();
-        self.asked.is_some() && (has_changes || !self.calls.is_empty() || self.links.has_reports())
-    }
-
-    /// Answers the request that waits. `shown`: the highest revision that clients have seen.
-    pub fn answer(
-        &mut self,
-        now: Now,
-        services: &Services,
-        shown: u64,
-    ) -> Option<(Core, Waiter, Reply)> {
-        if !self.has_answer() {
-            return None;
-        }
-        let (from, waiter) = self.asked.take()?;
-        let calls = std::mem::take(&mut self.calls);
-        if self.uses_links || self.links.has_reports() {
-            let reports = self.links.take_reports();
-            return Some((from, waiter, Reply::Reports { reports, calls }));
-        }
-        let (items, digests) = self.take_changes(now, services, shown);
-        Some((from, waiter, Reply::Changes { items, digests, calls }))
+    pub fn is_backlogged(&self) -> bool {
+        self.waiting.len() + self.encoded.len() > LINK_COALESCED_MAX
     }
 
     /// Encodes changes, and adds the digests if they are due and no changes are left.
-    fn take_changes(
+    pub fn take_changes(
         &mut self,
         now: Now,
         services: &Services,

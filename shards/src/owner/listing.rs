@@ -6,7 +6,6 @@ use crate::message::CoreRequest;
 use crate::message::effect::Effect;
 use crate::naming::rules::Rules;
 use crate::naming::services::{Service, ServiceId, Services};
-use crate::owner::replicated::Log;
 use crate::time::Now;
 use std::collections::VecDeque;
 
@@ -94,7 +93,13 @@ impl Listing {
 
     /// A service without publishers is removed from lists 60 s after its last change (`naming.md`
     /// 12). Subscribers do not keep it listed, but they keep its record.
-    pub fn clean(&mut self, now: Now, services: &mut Services, log: &mut Log, rules: &Rules) {
+    pub fn clean(
+        &mut self,
+        now: Now,
+        services: &mut Services,
+        rules: &Rules,
+        mut on_unlisted: impl FnMut(ServiceId, &mut Service),
+    ) {
         if self.scan_left == 0 && now.tick_ms >= self.next_scan_ms {
             self.next_scan_ms = now.tick_ms + rules.empty_scan_ms;
             self.scan_left = self.empty_services.len();
@@ -111,7 +116,7 @@ impl Listing {
                 service.clean_queued = false;
                 service.listed = false;
                 service.persistent = false;
-                log.expire(now, id, service);
+                on_unlisted(id, service);
                 self.queue_name(id, service);
             }
         }

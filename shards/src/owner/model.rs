@@ -4,7 +4,11 @@
 
 use super::*;
 use crate::key::ConnKey;
+use crate::key::Home;
+use crate::message::waiter::QueryPurpose;
+use crate::naming::host::Publication;
 use crate::naming::host::{Host, Ids};
+use crate::naming::view::{Filter, View};
 use nacre_proto::naming::Instance;
 use proptest::prelude::*;
 use serde_json::Value;

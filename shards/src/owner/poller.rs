@@ -8,6 +8,8 @@
 //! [`DATAGRAMS_UNACKNOWLEDGED_MAX`] without one the subscription is removed until the client polls
 //! again. A client that gets no datagrams learns of changes with its next poll.
 
+mod delivery;
+
 use crate::auth::Subject;
 use crate::containers::index::Index;
 use crate::containers::slab::Slab;

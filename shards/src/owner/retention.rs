@@ -7,8 +7,8 @@
 
 use crate::distro::item::{self, Origin};
 use crate::distro::limits::{HANDOVER_MS, RETURN_MS, RETURN_WAIT_MS_MAX};
-use crate::distro::retention::{self, Decision, Retained, Visibility, decide};
-use crate::distro::{Part, Reachability, Reply};
+use crate::distro::retention::{self, Decision, Retained, Visibility, decide, is_slow_sdk};
+use crate::distro::{Part, Reply};
 use crate::key::{ClientKey, Peer, ServiceKey};
 use crate::limits::{
     CLEANED_PER_TICK_MAX, DISTRO_COMPARE_MS, REPLACED_SEARCHED_MAX, SLOW_RECONNECT_MS,
@@ -18,14 +18,13 @@ use crate::message::event::Cause;
 use crate::naming::host::{Host, Publication};
 use crate::naming::services::{Service, ServiceId};
 use crate::naming::version::Flags;
-use crate::owner::OwnerState;
-use crate::time::Now;
+use crate::owner::context::Context;
+use crate::owner::environment::Environment;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 /// The deadlines of retained publications on one owner core.
 #[derive(Debug, Default)]
 pub struct Retention {
-    pub reachability: Reachability,
     /// Nodes that are gone and whose clients' instances are still listed.
     departed: Vec<Peer>,
     /// By running time of the process in ms, and a sequence number.
@@ -110,50 +109,38 @@ impl Retention {
         let is_gone = |peer| peer == Peer::MOVING || self.departed.contains(&peer);
         matches!(client, ClientKey::Remote { peer, .. } if is_gone(peer))
     }
-}
 
-impl OwnerState {
+    /// Sets what a client of this node publishes. `Err` is Nacos' text if the service is
+    /// persistent.
+    pub fn put(
+        &mut self,
+        cx: &mut Context<'_>,
+        key: &ServiceKey,
+        publisher: ClientKey,
+        publication: Box<Publication>,
+    ) -> Result<ServiceId, String> {
+        let id = cx.put_version(key, publisher, publication, 0)?;
+        self.supersede_locally(cx, id, publisher);
+        Ok(id)
+    }
+
     /// Flags what a client of this node publishes, and starts the grace period if it has left.
-    pub(super) fn retain(&mut self, now: Now, key: &ServiceKey, client: ClientKey, why: Retain) {
-        let Some(id) = self.services.find(key) else { return };
-        let Some(service) = self.services.get(id) else { return };
+    pub(super) fn retain(
+        &mut self,
+        cx: &mut Context<'_>,
+        key: &ServiceKey,
+        client: ClientKey,
+        why: Retain,
+    ) {
+        let Some(id) = cx.services.find(key) else { return };
+        let Some(service) = cx.services.get(id) else { return };
         let Some((before, _)) = service.publishers.versioned(client) else { return };
         let added = if why == Retain::SlowRedo { Flags::SLOW_REDO } else { Flags::RETAINED };
-        self.set_flags(id, client, Flags::from_version(before) | added);
+        cx.services.set_flags(id, client, Flags::from_version(before) | added);
         if why == Retain::Disconnected {
-            let (since_ms, grace_ms) = (self.run_time_ms(now), self.rules.redirect_grace_ms);
-            self.retention
-                .expire_at(since_ms + grace_ms, Moving { id, client, since_ms, grace_ms });
+            let (since_ms, grace_ms) = (cx.run_time_ms(), cx.env.rules.redirect_grace_ms);
+            self.expire_at(since_ms + grace_ms, Moving { id, client, since_ms, grace_ms });
         }
-    }
-
-    /// Replaces the flags of a local publication, and replicates them if they have changed.
-    pub(super) fn set_flags(&mut self, id: ServiceId, client: ClientKey, flags: Flags) {
-        let Some(service) = self.services.get(id) else { return };
-        let Some((before, _)) = service.publishers.versioned(client) else { return };
-        if Flags::from_version(before) == flags {
-            return;
-        }
-        let counter = self.distro.as_mut().map_or(0, |distro| distro.next_version());
-        let version = flags.to_version(counter);
-        service.publishers.set_version(client, version);
-        self.unsaved.record(&service.key, client);
-        if let Some(distro) = &mut self.distro {
-            distro.changed(&service.key, client, before, version);
-        }
-    }
-
-    /// Whether the missing heartbeats of a local HTTP client must have no consequence yet.
-    pub(super) fn retains_silent(&self, at: u32, lived_ms: u64) -> bool {
-        let Reachability { unreachable, conditions, is_excluded, .. } =
-            &self.retention.reachability;
-        let retained = self.heartbeats.retained(at, unreachable, lived_ms);
-        // Otherwise the complete nodes would keep listing its dead clients.
-        !is_excluded && retained.is_some_and(|retained| !retained.has_expired(*conditions))
-    }
-
-    pub(super) fn is_isolated(&self) -> bool {
-        self.retention.reachability.conditions.visibility == Visibility::Isolated
     }
 
     /// On an isolated node, replaces a silent HTTP client by a copy that only this node lists. When
@@ -161,50 +148,49 @@ impl OwnerState {
     /// override either fact. Returns whether it was replaced.
     pub(super) fn disown(
         &mut self,
-        now: Now,
-        at: u32,
+        cx: &mut Context<'_>,
+
         (id, client): (ServiceId, ClientKey),
     ) -> bool {
-        let Some(service) = self.services.look(id) else { return false };
+        let Some(service) = cx.services.look(id) else { return false };
         // In a larger service, the client's next registration would not find the copy.
         let publication = service.publishers.get(client).cloned();
         let is_small = service.publishers.len() < REPLACED_SEARCHED_MAX;
         let Some(publication) = publication.filter(|_| is_small) else { return false };
-        let (key, orphan) = (service.key.clone(), self.add_orphan(now, id, HANDOVER_MS));
+        let (key, orphan) = (service.key.clone(), self.add_orphan(cx, id, HANDOVER_MS));
         let version = Flags::RETAINED.to_version(1);
-        let is_copied = self.put_version(now, &key, orphan, Box::new(publication), version).is_ok();
+        let is_copied = cx.put_version(&key, orphan, Box::new(publication), version).is_ok();
         if is_copied {
-            self.heartbeats.remove(at);
-            self.take(now, id, client, Cause::Node);
+            cx.take(id, client, Cause::Node);
         }
         is_copied
     }
 
     /// A new key for a publication that no node replicates.
-    fn add_orphan(&mut self, now: Now, id: ServiceId, grace_ms: u64) -> ClientKey {
-        let (since_ms, slot) = (self.run_time_ms(now), self.retention.next_sequence());
+    fn add_orphan(&mut self, cx: &mut Context<'_>, id: ServiceId, grace_ms: u64) -> ClientKey {
+        let (since_ms, slot) = (cx.run_time_ms(), self.next_sequence());
         let client = ClientKey::Remote { peer: Peer::MOVING, core: 0, slot, generation: 0 };
         let moving = Moving { id, client, since_ms, grace_ms };
-        self.retention.expire_at(since_ms + grace_ms, moving);
+        self.expire_at(since_ms + grace_ms, moving);
         client
     }
 
     /// Removes the publications of redirected clients that have not registered again in time.
-    pub(super) fn expire_retained(&mut self, now: Now) {
-        let lived_ms = self.run_time_ms(now);
-        self.retention.resumed.retain(|_, until_ms| lived_ms < *until_ms);
-        let moving = self.retention.deadlines.len() as u64 * u64::from(self.map.cores);
-        let returning_ms = match self.retention.reachability.awaits_clients {
+    pub(super) fn expire_retained(&mut self, cx: &mut Context<'_>) {
+        let lived_ms = cx.run_time_ms();
+        self.resumed.retain(|_, until_ms| lived_ms < *until_ms);
+        let moving = self.deadlines.len() as u64 * u64::from(cx.env.map.cores);
+        let returning_ms = match cx.env.reachability.awaits_clients {
             true => RETURN_WAIT_MS_MAX,
             false => (moving * RETURN_MS).min(RETURN_WAIT_MS_MAX),
         };
         let mut left = CLEANED_PER_TICK_MAX;
         while left > 0
-            && let Some(first) = self.retention.deadlines.first_entry()
+            && let Some(first) = self.deadlines.first_entry()
             && first.key().0 <= lived_ms
         {
             let moving @ Moving { id, client, since_ms, grace_ms } = first.remove();
-            let service = self.services.look(id);
+            let service = cx.services.look(id);
             let Some((version, _)) = service.and_then(|of| of.publishers.versioned(client)) else {
                 continue;
             };
@@ -215,31 +201,31 @@ impl OwnerState {
                 returning_ms,
                 elapsed_ms: lived_ms.saturating_sub(since_ms),
             };
-            match decide(retained, self.retention.reachability.conditions) {
+            match decide(retained, cx.env.reachability.conditions) {
                 // The conditions may improve earlier.
                 Decision::Keep { until_ms } => {
                     let at_ms = since_ms.saturating_add(until_ms).min(lived_ms + DISTRO_COMPARE_MS);
-                    self.retention.expire_at(at_ms, moving);
+                    self.expire_at(at_ms, moving);
                 }
                 Decision::Expire if matches!(client, ClientKey::Remote { .. }) => {
-                    self.take(now, id, client, Cause::Node);
+                    cx.take(id, client, Cause::Node);
                 }
-                Decision::Expire => self.take(now, id, client, Cause::Disconnect),
+                Decision::Expire => cx.take(id, client, Cause::Disconnect),
             }
         }
     }
 
     /// A client of this node has registered: drops the retained publications that it supersedes.
-    pub(super) fn supersede_locally(&mut self, now: Now, id: ServiceId, client: ClientKey) {
-        let Some(superseded) = self.supersede(now, id, client) else { return };
+    fn supersede_locally(&mut self, cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
+        let Some(superseded) = self.supersede(cx, id, client) else { return };
         if superseded.contains(Flags::SLOW_REDO) {
-            self.retention.resumed.insert((id, client), self.run_time_ms(now) + SLOW_RECONNECT_MS);
+            self.resumed.insert((id, client), cx.run_time_ms() + SLOW_RECONNECT_MS);
         }
-        let Some((distro, service)) = self.distro.as_mut().zip(self.services.look(id)) else {
+        let Some((distro, service)) = cx.services.exchange_with(id) else {
             return;
         };
         // Other nodes must see this registration even if it ends before changes are sent next.
-        let origin = Origin::of(client, self.core).filter(|_| !client.beats());
+        let origin = Origin::of(client, cx.env.core).filter(|_| !client.beats());
         if let Some((origin, (version, publication))) =
             origin.zip(service.publishers.versioned(client))
         {
@@ -251,35 +237,47 @@ impl OwnerState {
     /// `None` if there were none.
     pub(super) fn supersede(
         &mut self,
-        now: Now,
+        cx: &mut Context<'_>,
         id: ServiceId,
         client: ClientKey,
     ) -> Option<Flags> {
-        let service = self.services.look(id).filter(|of| self.retention.may_have_retained(of))?;
+        let service = cx.services.look(id).filter(|of| self.may_have_retained(of))?;
         let (version, new) = service.publishers.versioned(client)?;
-        if self.retention.is_retained(client, version) {
+        if self.is_retained(client, version) {
             return None;
         }
-        let superseded = self.retention.retained_at(service, |host| has_address(new, host));
-        superseded.iter().for_each(|(client, _)| self.take(now, id, *client, Cause::Node));
+        let superseded = self.retained_at(service, |host| has_address(new, host));
+        superseded.iter().for_each(|(client, _)| cx.take(id, *client, Cause::Node));
         superseded.into_iter().map(|(_, flags)| flags).reduce(|all, flags| all | flags)
     }
 
     /// A client of this node has deregistered an address before it registered it again.
-    pub(super) fn release_locally(&mut self, now: Now, key: &ServiceKey, ip: &str, port: i32) {
-        if self.release(now, key, ip, port)
-            && let Some(distro) = &mut self.distro
+    pub(super) fn release_locally(
+        &mut self,
+        cx: &mut Context<'_>,
+        key: &ServiceKey,
+        ip: &str,
+        port: i32,
+    ) {
+        if self.release(cx, key, ip, port)
+            && let Some(distro) = cx.services.exchange_mut()
         {
             distro.send_first(key, item::released(key, ip, port));
         }
     }
 
     /// Drops the retained publications of an address. Returns whether there were any.
-    pub(super) fn release(&mut self, now: Now, key: &ServiceKey, ip: &str, port: i32) -> bool {
-        let Some(id) = self.services.find(key) else { return false };
-        let Some(service) = self.services.look(id) else { return false };
-        let released = self.retention.retained_at(service, |host| host.is_at(ip, port));
-        released.iter().for_each(|(client, _)| self.take(now, id, *client, Cause::Node));
+    pub(super) fn release(
+        &mut self,
+        cx: &mut Context<'_>,
+        key: &ServiceKey,
+        ip: &str,
+        port: i32,
+    ) -> bool {
+        let Some(id) = cx.services.find(key) else { return false };
+        let Some(service) = cx.services.look(id) else { return false };
+        let released = self.retained_at(service, |host| host.is_at(ip, port));
+        released.iter().for_each(|(client, _)| cx.take(id, *client, Cause::Node));
         !released.is_empty()
     }
 
@@ -287,64 +285,70 @@ impl OwnerState {
     /// earlier version is listed, it is dropped.
     pub(super) fn rejects_retained(
         &mut self,
-        now: Now,
+        cx: &mut Context<'_>,
         key: &ServiceKey,
         (client, version): (ClientKey, u32),
         publication: &Publication,
     ) -> bool {
-        if !self.retention.is_retained(client, version) {
+        if !self.is_retained(client, version) {
             return false;
         }
-        let has_started = self.retention.reachability.has_started;
-        let Some(id) = self.services.find(key) else { return has_started };
-        let Some(service) = self.services.look(id) else { return has_started };
+        let has_started = cx.env.reachability.has_started;
+        let Some(id) = cx.services.find(key) else { return has_started };
+        let Some(service) = cx.services.look(id) else { return has_started };
         let is_listed = || service.publishers.hosts().any(|host| has_address(publication, host));
-        let rejects =
-            self.retention.has_moved(service, client, publication) || has_started && !is_listed();
+        let rejects = self.has_moved(service, client, publication) || has_started && !is_listed();
         if rejects {
-            self.take(now, id, client, Cause::Node);
+            cx.take(id, client, Cause::Node);
         }
         rejects
     }
 
     /// A peer no longer has a publication, and has not said why. Its client may have registered on
-    /// a node whose changes have not arrived yet.
-    pub(super) fn orphan(&mut self, now: Now, id: ServiceId, client: ClientKey) {
-        let Some(service) = self.services.look(id) else { return };
-        let Some((version, publication)) = service.publishers.versioned(client) else { return };
-        let may_move = Flags::RETAINED.are_in(version)
-            || self.retention.reachability.conditions.visibility != Visibility::Complete;
-        if client.beats() || !may_move || self.retention.has_moved(service, client, publication) {
-            return self.lose(now, id, client);
-        }
-        let orphan = self.add_orphan(now, id, DISTRO_COMPARE_MS);
-        let Some((distro, service)) = self.distro.as_mut().zip(self.services.get(id)) else {
-            return;
+    /// a node whose changes have not arrived yet. Returns whether it is retained.
+    pub(super) fn orphan(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: ServiceId,
+        client: ClientKey,
+    ) -> bool {
+        let Some(service) = cx.services.look(id) else { return false };
+        let Some((version, publication)) = service.publishers.versioned(client) else {
+            return false;
         };
-        let retained = Flags::RETAINED.to_version(1);
-        service.publishers.rename(client, orphan);
-        service.publishers.set_version(orphan, retained);
-        self.unsaved.record(&service.key, orphan);
-        self.unsaved.record(&service.key, client);
-        distro.note(&service.key, client, version, 0);
-        distro.note(&service.key, orphan, 0, retained);
+        let may_move = Flags::RETAINED.are_in(version)
+            || cx.env.reachability.conditions.visibility != Visibility::Complete;
+        if client.beats() || !may_move || self.has_moved(service, client, publication) {
+            return false;
+        }
+        let orphan = self.add_orphan(cx, id, DISTRO_COMPARE_MS);
+        cx.services.rename_remote(id, client, orphan, Flags::RETAINED.to_version(1));
+        true
     }
 
     /// Drops a part of what a peer has sent, in the services of some positions.
-    pub(super) fn forget_some(&mut self, now: Now, peer: Peer, from: u32, part: Part) -> Reply {
+    pub(super) fn forget_some(
+        &mut self,
+        cx: &mut Context<'_>,
+        peer: Peer,
+        from: u32,
+        part: Part,
+    ) -> Reply {
         let (mut halved, mut kept) = (0, 0);
         let end = from.saturating_add(CLEANED_PER_TICK_MAX as u32);
-        for slot in from..end.min(self.services.slots()) {
-            let Some(service) = self.services.at(slot) else { continue };
+        for slot in from..end.min(cx.services.slots()) {
+            let Some(service) = cx.services.at(slot) else { continue };
             let mut gone = Vec::new();
             let all = service.publishers.versions();
             for (client, version, publication) in all.filter(|(of, ..)| of.is_from(peer)) {
                 let is_in_part = match part {
-                    Part::Moved => self.retention.has_moved(service, client, publication),
+                    Part::Moved => self.has_moved(service, client, publication),
                     Part::Silent { .. } if !client.beats() || Flags::DIRECT.are_in(version) => {
                         continue;
                     }
-                    Part::Silent { silence_ms } => self.is_silent(client, publication, silence_ms),
+                    Part::Silent { silence_ms } => {
+                        self.is_silent(cx.env, client, publication, silence_ms)
+                    }
                     Part::Bearable | Part::PromptRedo => !is_slow_sdk(client, version),
                     Part::All => true,
                 };
@@ -355,17 +359,17 @@ impl OwnerState {
                 continue;
             }
             let is_sudden = !matches!(part, Part::Moved | Part::Silent { .. })
-                && loss(service, peer) > self.rules.sudden_loss;
+                && loss(service, peer) > cx.env.rules.sudden_loss;
             halved += u32::from(is_sudden);
-            let Some(id) = self.services.find(&service.key.clone()) else { continue };
+            let Some(id) = cx.services.find(&service.key.clone()) else { continue };
             for client in gone.into_iter().filter(|_| !is_sudden || part != Part::Bearable) {
-                self.take(now, id, client, Cause::Node);
+                cx.take(id, client, Cause::Node);
             }
         }
-        let next = (end < self.services.slots()).then_some(end);
+        let next = (end < cx.services.slots()).then_some(end);
         if next.is_none() && part == Part::All {
-            self.retention.set_departed(peer, false);
-            if let Some(distro) = &mut self.distro {
+            self.set_departed(peer, false);
+            if let Some(distro) = cx.services.exchange_mut() {
                 distro.forgotten(peer);
             }
         }
@@ -374,21 +378,23 @@ impl OwnerState {
 
     /// Whether an HTTP client of a departed node is dead. A heartbeat on any other node would have
     /// replaced this publication.
-    fn is_silent(&self, client: ClientKey, publication: &Publication, silence_ms: u64) -> bool {
+    fn is_silent(
+        &self,
+        env: &Environment,
+        client: ClientKey,
+        publication: &Publication,
+        silence_ms: u64,
+    ) -> bool {
         let is_late = |host: &Host| {
-            let times = self.times(host.beats());
-            let timeout = if self.rules.expire_instance { times.timeout } else { times.delete };
+            let times = env.times(host.beats());
+            let timeout = if env.rules.expire_instance { times.timeout } else { times.delete };
             let cause = retention::Cause::Heartbeats { timeout_ms: timeout.into() };
-            Retained::new(cause, silence_ms).has_expired(self.retention.reachability.conditions)
+            Retained::new(cause, silence_ms).has_expired(env.reachability.conditions)
         };
-        self.retention.is_departed(client)
-            && self.log.is_health_check_enabled()
+        self.is_departed(client)
+            && env.is_health_check_enabled()
             && publication.hosts().iter().all(is_late)
     }
-}
-
-pub(super) fn is_slow_sdk(client: ClientKey, version: u32) -> bool {
-    !client.beats() && Flags::SLOW_REDO.are_in(version)
 }
 
 fn has_address(publication: &Publication, host: &Host) -> bool {

@@ -1,7 +1,12 @@
 use super::*;
 use crate::key::ConnKey;
+use crate::key::Home;
+use crate::limits::CHANGES_PER_TURN_MAX;
 use crate::message::body::Body;
+use crate::message::waiter::QueryPurpose;
+use crate::naming::host::Publication;
 use crate::naming::host::{Host, Ids};
+use crate::naming::view::{Filter, View};
 use nacre_proto::naming::Instance;
 use serde_json::Value;
 

@@ -5,14 +5,14 @@
 
 use crate::codec::Reader;
 use crate::distro::item::{self, Items, Origin};
+use crate::distro::retention::is_slow_sdk;
 use crate::distro::{REPLY_BYTES, Reply};
 use crate::key::{ClientKey, ServiceKey, mix};
 use crate::limits::UNSAVED_CHANGES_MIN;
 use crate::naming::host::Publication;
-use crate::naming::services::Service;
+use crate::naming::services::{Service, Services};
 use crate::naming::version::Flags;
-use crate::owner::OwnerState;
-use crate::owner::retention::is_slow_sdk;
+use ahash::RandomState;
 use std::collections::{HashMap, HashSet, VecDeque};
 
 /// Publications that changed since they were last saved, oldest first.
@@ -39,21 +39,19 @@ impl Unsaved {
             self.changes = None;
         }
     }
-}
 
-impl OwnerState {
     /// Takes a page of unsaved changes; each item has the current state of its publication.
-    pub(super) fn take_unsaved(&mut self) -> Reply {
-        let Some(changes) = &mut self.unsaved.changes else { return Reply::Done };
+    pub(super) fn take_unsaved(&mut self, services: &Services, hasher: &RandomState) -> Reply {
+        let Some(changes) = &mut self.changes else { return Reply::Done };
         let (mut items, mut bytes): (Items, usize) = (Vec::new(), 0);
-        let mut seen = HashSet::with_hasher(self.hasher.clone());
+        let mut seen = HashSet::with_hasher(hasher.clone());
         while bytes < REPLY_BYTES
             && let Some((key, client)) = changes.pop_front()
         {
             if !seen.insert((key.clone(), client)) {
                 continue;
             }
-            let service = self.services.find(&key).and_then(|id| self.services.look(id));
+            let service = services.find(&key).and_then(|id| services.look(id));
             let item = match service.and_then(|service| service.publishers.versioned(client)) {
                 Some((version, publication)) => put(&key, client, version, publication),
                 None => item::gone(&key, origin(client)),

@@ -6,16 +6,18 @@ use crate::durable::naming::{Change, Mode, Named};
 use crate::durable::state::State;
 use crate::key::{Core, Map};
 use crate::limits::LOOKS_PER_TURN_MAX;
+use crate::message::call::Poller;
 use crate::message::checked_call::{Approved, Check};
 use crate::message::effect::Effect;
 use crate::message::waiter::{Purpose, Waiter};
 use crate::message::{CoreReply, CoreRequest};
+use crate::naming::host::{Beats, Host};
 use crate::naming::host::{Edit, Ids};
 use crate::naming::rules::Rules;
 use crate::naming::services::ServiceSettings;
 use crate::owner::Room;
 use crate::owner::checker::HealthFlip;
-use crate::owner::checks::CheckChange;
+use crate::owner::health::checks::CheckChange;
 use crate::validate::replicated::{register_persistent, texts};
 use nacre_proto::naming::Instance;
 use nacre_proto::text::Pairs;
@@ -282,7 +284,7 @@ fn silence_of_the_server_is_not_theirs() {
     let mut bench = Fixture::new();
     bench.register(A, &[]);
     bench.now.tick_ms += 60_000;
-    bench.state.stalled_ms = 60_000;
+    bench.state.env.stalled_ms = 60_000;
     bench.pass(1_000);
     assert_eq!(bench.hosts(), [A]);
     bench.state.stop();
@@ -589,7 +591,7 @@ fn clusters_and_health_by_hand() {
 fn heard(bench: &mut Fixture) -> Vec<(String, Option<bool>, i32)> {
     bench.state.catch_up(bench.now);
     let mut heard = Vec::new();
-    while let Some((service, changes)) = bench.state.take_checks() {
+    while let Some((service, changes)) = bench.state.health.take_checks(&mut bench.state.services) {
         assert_eq!(service, key());
         heard.extend(changes.into_iter().map(|change| match change {
             CheckChange::Put(checked) => {
@@ -618,7 +620,7 @@ fn a_checker_hears_of_what_there_is_and_its_flips_are_logged() {
         healthy,
         revision,
     };
-    assert!(bench.state.log.propose_health(&[flip(A, false, 1), flip("10.0.0.2", false, 1)]));
+    assert!(bench.state.proposals.propose_health(&[flip(A, false, 1), flip("10.0.0.2", false, 1)]));
     bench.drain();
     assert_eq!(heard(&mut bench), [put(A, false, 80)], "the other was of another registration");
     assert_eq!(bench.hosts(), ["!10.0.0.1", "10.0.0.2"]);
@@ -628,6 +630,6 @@ fn a_checker_hears_of_what_there_is_and_its_flips_are_logged() {
     assert_eq!(heard(&mut bench), [("10.0.0.2".to_owned(), None, 80)]);
     assert_eq!(heard(&mut bench), []);
     let many = vec![flip(A, true, 1); crate::limits::FLIPS_PER_COMMAND_MAX + 1];
-    let fits = (0..).take_while(|_| bench.state.log.propose_health(&many)).count();
+    let fits = (0..).take_while(|_| bench.state.proposals.propose_health(&many)).count();
     assert_eq!(fits, crate::limits::PROPOSALS_WAITING_MAX / 2);
 }

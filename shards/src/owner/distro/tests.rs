@@ -1,6 +1,7 @@
 use super::*;
 use crate::distro::retention::{Conditions, Visibility};
 use crate::distro::{Members, Part, Reachability};
+use crate::distro::{Request, Route};
 use crate::key::{Map, Owner};
 use crate::limits::UNSAVED_CHANGES_MIN;
 use crate::message::CoreRequest;
@@ -8,6 +9,8 @@ use crate::message::checked_call::Place;
 use crate::message::event::Cause;
 use crate::naming::host::{Beats, Host, Ids, Publication};
 use crate::naming::rules::Rules;
+use crate::owner::OwnerState;
+use crate::time::Now;
 use nacre_proto::naming::Instance;
 
 const CORES: Map = Map { cores: 1 };
@@ -36,18 +39,21 @@ fn publish(owner: &mut OwnerState, n: u32, slot: u32, port: i64) {
     let key = service(n);
     let instance = Instance { ip: Some("10.0.0.1".into()), port, ..Instance::default() };
     let host = Host::new(&instance, &key, &mut Ids::new(Core(0)), now(0));
-    owner.put(now(0), &key, client(slot), Box::new(Publication::One(host))).unwrap();
+    owner
+        .retention
+        .put(&mut context!(owner, now(0)), &key, client(slot), Box::new(Publication::One(host)))
+        .unwrap();
 }
 
 fn withdraw(owner: &mut OwnerState, n: u32, slot: u32) {
     let id = owner.services.find(&service(n)).unwrap();
-    owner.take(now(0), id, client(slot), Cause::Request);
+    context!(owner, now(0)).take(id, client(slot), Cause::Request);
 }
 
 /// The changes since the last call, and the digests.
 fn changes(owner: &mut OwnerState) -> (Items, Option<crate::distro::Digests>) {
     let waiter = Waiter::nobody(Home(Core(0)));
-    owner.distro.as_mut().unwrap().compare();
+    owner.services.exchange_mut().unwrap().compare();
     assert!(owner.distro(now(0), Core(0), waiter, Request::Changes, &mut Vec::new()).is_none());
     let mut out = Vec::new();
     owner.drain_distro(now(0), &mut out);
@@ -294,13 +300,13 @@ fn an_isolated_node_lists_a_silent_http_client_without_replicating_it() {
     register_over_http(&mut isolated, 80, Route::ROAMING);
     for ms in (1_000..60_000).step_by(1_000) {
         isolated.handle_timers(now(ms));
-        isolated.expire_retained(now(ms));
+        isolated.retention.expire_retained(&mut context!(isolated, now(ms)));
     }
     assert_eq!(ports(&isolated, 1), [80]);
     take(&mut quorum, changes(&mut isolated));
     assert_eq!(ports(&quorum, 1), [0; 0]);
     reply(&mut isolated, Request::Reachability(Reachability::default()));
-    isolated.expire_retained(now(63_000));
+    isolated.retention.expire_retained(&mut context!(isolated, now(63_000)));
     assert_eq!(ports(&isolated, 1), [0; 0]);
 }
 
@@ -322,7 +328,7 @@ fn a_stall_restarts_the_period_before_a_cleanup() {
     let mut leader = node();
     reply(&mut leader, Request::Reachability(Reachability::default()));
     leader.stalled(now(9_000), 2_000);
-    assert_eq!(leader.log.cleanup_since_ms, Some(9_000));
+    assert_eq!(leader.log.cleanup_since_ms(), Some(9_000));
 }
 
 #[test]
@@ -330,7 +336,7 @@ fn a_starting_node_raises_its_services_to_a_revision_from_a_wrong_clock() {
     let mut starting = node();
     publish(&mut starting, 1, 1, 80);
     let revision = now(8 * 3_600_000).unix_ms;
-    starting.take_items(now(0), PEER, &vec![(0, item::shown(revision).into())]);
+    take(&mut starting, (vec![(0, item::shown(revision).into())], None));
     assert!(starting.service(&service(1)).is_some_and(|service| service.revision > revision));
 }
 
@@ -360,7 +366,15 @@ fn a_snapshot_and_its_changes_equal_a_later_snapshot() {
         match (random >> 16) % 6 {
             0 | 1 => publish(&mut here, n, slot, 2 + step as i64),
             2 => withdraw(&mut here, n, slot),
-            3 => here.retain(now(0), &service(n), client(slot), crate::message::Retain::SlowRedo),
+            3 => {
+                let cx = &mut context!(here, now(0));
+                here.retention.retain(
+                    cx,
+                    &service(n),
+                    client(slot),
+                    crate::message::Retain::SlowRedo,
+                );
+            }
             4 => {
                 publish(&mut peer, n, slot, 10_000 + step as i64);
                 take(&mut here, changes(&mut peer));
@@ -404,10 +418,18 @@ fn many_redirected_clients_get_longer_than_the_grace_period() {
         let mut owner = OwnerState::new(Core(0), CORES, 7, rules);
         for n in 0..clients {
             publish(&mut owner, n, n, 80);
-            owner.retain(now(0), &service(n), client(n), crate::message::Retain::Disconnected);
+            let cx = &mut context!(owner, now(0));
+            owner.retention.retain(
+                cx,
+                &service(n),
+                client(n),
+                crate::message::Retain::Disconnected,
+            );
         }
-        (100..=ms).step_by(100).for_each(|ms| owner.expire_retained(now(ms)));
-        owner.instances
+        (100..=ms)
+            .step_by(100)
+            .for_each(|ms| owner.retention.expire_retained(&mut context!(owner, now(ms))));
+        owner.census().instances
     };
     assert_eq!(listed_after(10, 100), 0);
     assert_eq!(listed_after(1_000, 900), 1_000);

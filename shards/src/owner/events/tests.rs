@@ -66,14 +66,14 @@ impl Fixture {
 
     fn read(&mut self, after: Option<Position>) -> Option<EventPage> {
         let read = EventRead { after, filter: EventFilter::default() };
-        let reply = self.owner.events.read(self.now, (SELF, READER), Inspection::Events(read))?;
+        let reply = self.owner.events().read(self.now, (SELF, READER), Inspection::Events(read))?;
         Some(page_of(reply))
     }
 
     /// What has happened since the last call: kind, port or name, cause or author.
     fn news(&mut self) -> Vec<(Kind, String, String)> {
         let Some(page) = self.read(Some(self.position)) else {
-            let gone = self.owner.events.read(self.now, (SELF, READER), Inspection::EventsUnread);
+            let gone = self.owner.events().read(self.now, (SELF, READER), Inspection::EventsUnread);
             assert_eq!(gone, Some(CoreReply::Confirmed));
             self.owner.drain(self.now, &mut Room::unbounded(1), &mut Vec::new());
             return Vec::new();
@@ -107,7 +107,12 @@ impl Fixture {
         let removals = self.log.take_removals();
         let changes = self.log.settle();
         self.owner.catch_up(self.now);
-        self.owner.events.record_configs(self.now, &self.owner.log.tables, &changes, &removals);
+        self.owner.services.events().record_configs(
+            self.now,
+            &self.owner.env.tables,
+            &changes,
+            &removals,
+        );
     }
 }
 
@@ -142,7 +147,7 @@ fn each_change_of_a_client_s_instances_is_told_with_its_cause() {
     ];
     assert_eq!(fixture.news(), told(&expected));
     let id = fixture.owner.services.find(&key()).expect("a service");
-    fixture.owner.set_healthy(fixture.now, id, one.conn.into(), false);
+    context!(fixture.owner, fixture.now).set_healthy(id, one.conn.into(), false);
     let expected =
         [(Kind::HealthChanged, "80", "Heartbeat"), (Kind::HealthChanged, "82", "Heartbeat")];
     assert_eq!(fixture.news(), told(&expected));
@@ -231,7 +236,7 @@ fn nothing_is_kept_while_nobody_reads() {
     fixture.now.tick_ms += 10 * crate::limits::JOURNAL_KEPT_MS;
     fixture.owner.tick(fixture.now);
     fixture.publish(client(1, 5), &[host(80, 1.0)]);
-    assert!(fixture.owner.events.journal.is_none());
+    assert!(fixture.owner.events().journal.is_none());
     let late = fixture.read(Some(fixture.position)).expect("an answer");
     assert!(late.is_lost, "it is told that it missed something");
     assert_eq!(fixture.owner.census().readers_behind, 1);

@@ -10,6 +10,7 @@ use crate::message::checked_call::CheckedCall;
 use crate::message::waiter::Purpose;
 use crate::naming::host::{Host, Ids};
 use crate::naming::rules::Rules;
+use crate::owner::OwnerState;
 use crate::owner::Room;
 use crate::validate::replicated::register_persistent;
 use nacre_proto::naming::Instance;
@@ -113,7 +114,7 @@ impl Fixture {
 
     /// The replicated health of each instance.
     fn health(&mut self) -> Vec<bool> {
-        let entry = self.owner.log.tables.services().get(&key()).expect("the service");
+        let entry = self.owner.env.tables.services().get(&key()).expect("the service");
         entry.instances.iter().map(|kept| kept.host.healthy()).collect()
     }
 }
@@ -197,13 +198,13 @@ fn switched_off_nobody_is_asked() {
 #[test]
 fn switches_change_what_rules_say() {
     let mut bench = Fixture::new();
-    assert_eq!(bench.owner.log.beat_interval(5_000), 5_000);
+    assert_eq!(bench.owner.env.beat_interval(5_000), 5_000);
     bench.switch("clientBeatInterval", "8000");
     bench.switch("pushCacheMillis", "20000");
     assert_eq!(
-        (bench.owner.log.beat_interval(5_000), bench.owner.log.beat_interval(900)),
+        (bench.owner.env.beat_interval(5_000), bench.owner.env.beat_interval(900)),
         (8_000, 900)
     );
     bench.owner.tick(bench.now);
-    assert_eq!(bench.owner.rules.cache_ms, 20_000);
+    assert_eq!(bench.owner.env.rules.cache_ms, 20_000);
 }

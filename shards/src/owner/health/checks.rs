@@ -1,20 +1,18 @@
 //! The interface to health checks of persistent instances: which instances to check, and the
 //! results.
 //!
-//! The checker starts with [`OwnerState::watch_checks`], then takes changes service by service
-//! ([`OwnerState::take_checks`]). An instance is reported as a whole each time its address, its
+//! The checker starts with [`HealthChecks::watch_checks`], then takes changes service by service
+//! ([`HealthChecks::take_checks`]). An instance is reported as a whole each time its address, its
 //! cluster's checker or its replicated health changed, and once more when it is removed. Health
-//! changes are proposed in batches (`Log::propose_health`). When the Raft log has accepted
+//! changes are proposed in batches (`Proposals::propose_health`). When the Raft log has accepted
 //! one, it comes back as a change. One that does not come back was lost (a full disk, a lost
 //! leader) and must be proposed again. Proposing the current state changes nothing.
 
-use crate::durable::naming::{Change, Flip, Flips, Named};
 use crate::key::ServiceKey;
-use crate::limits::{FLIPS_PER_COMMAND_MAX, PROPOSALS_WAITING_MAX};
 use crate::naming::replicated::{Checked, Entry, PersistentInstance};
-use crate::owner::OwnerState;
-use crate::owner::checker::HealthFlip;
-use crate::owner::replicated::Log;
+use crate::naming::services::{Service, ServiceId};
+use crate::owner::health::HealthChecks;
+use crate::owner::table::ServiceTable;
 use std::cmp::Ordering;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -28,59 +26,47 @@ pub enum CheckChange {
     Gone { ip: Box<str>, port: i32 },
 }
 
-impl OwnerState {
+impl HealthChecks {
     /// Starts reporting changes for health checks. Existing instances count as changed.
-    pub fn watch_checks(&mut self) {
+    pub fn watch_checks(&mut self, services: &mut ServiceTable) {
         let mut checks = VecDeque::new();
-        for id in self.services.ids() {
-            let Some(service) = self.services.get(id) else { continue };
+        for id in services.ids() {
+            let Some(service) = services.get(id) else { continue };
             let is_kept = service.is_kept();
             if let Some(logged) = service.logged.as_mut().filter(|_| is_kept) {
                 logged.check_queued = true;
                 checks.push_back(id);
             }
         }
-        self.log.checks = Some(checks);
+        self.changed = Some(checks);
     }
 
     /// The changes of one service since its last report; `None` if no service has any. Takes some n
     /// × 10 ns for n instances.
-    pub fn take_checks(&mut self) -> Option<(ServiceKey, Vec<CheckChange>)> {
+    pub fn take_checks(
+        &mut self,
+        services: &mut ServiceTable,
+    ) -> Option<(ServiceKey, Vec<CheckChange>)> {
         loop {
-            let id = self.log.checks.as_mut()?.pop_front()?;
-            let Some(service) = self.services.get(id) else { continue };
+            let id = self.changed.as_mut()?.pop_front()?;
+            let Some(service) = services.get(id) else { continue };
             let Some(logged) = &mut service.logged else { continue };
             logged.check_queued = false;
             let old = std::mem::replace(&mut logged.given, logged.entry.clone());
             let changes = differences(old.as_deref(), logged.entry.as_deref());
             let key = service.key.clone();
-            self.drop_idle(id);
+            services.drop_idle(id);
             if !changes.is_empty() {
                 return Some((key, changes));
             }
         }
     }
-}
 
-impl Log {
-    /// Proposes health changes. False: none was proposed, since too many commands wait; retry
-    /// later.
-    pub fn propose_health(&mut self, flips: &[HealthFlip]) -> bool {
-        let commands = flips.len().div_ceil(FLIPS_PER_COMMAND_MAX);
-        if self.waiting() + commands > PROPOSALS_WAITING_MAX {
-            return false;
+    pub fn queue_check(&mut self, id: ServiceId, service: &mut Service) {
+        let (Some(checks), Some(logged)) = (&mut self.changed, &mut service.logged) else { return };
+        if !std::mem::replace(&mut logged.check_queued, true) {
+            checks.push_back(id);
         }
-        for some in flips.chunks(FLIPS_PER_COMMAND_MAX) {
-            let list = Flip::list(some.iter().map(|flip| Flip {
-                service: Named::of(&flip.service),
-                ip: &flip.ip,
-                port: flip.port,
-                healthy: flip.healthy,
-                seen: flip.revision,
-            }));
-            self.propose(Change::SetHealth { flips: Flips::of(&list) });
-        }
-        true
     }
 }
 

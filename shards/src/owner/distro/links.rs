@@ -8,23 +8,26 @@ use crate::message::CoreReply;
 use crate::message::answer::Answer;
 use crate::message::effect::Effect;
 use crate::message::waiter::Waiter;
-use crate::owner::OwnerState;
-use crate::time::Now;
+use crate::owner::context::Context;
+use crate::owner::distro::{Distro, take_items, whole_slots};
+use crate::owner::heartbeats::Heartbeats;
+use crate::owner::retention::Retention;
 use bytes::Bytes;
 
-impl OwnerState {
+impl Distro {
     /// `None` if [`Self::drain_links`] replies later.
-    pub(in crate::owner) fn link_request(
+    pub fn link_request(
         &mut self,
-        now: Now,
+        cx: &mut Context<'_>,
+        heartbeats: &mut Heartbeats,
+        retention: &mut Retention,
         task: (Core, Waiter),
         request: LinkRequest,
     ) -> Option<LinkReply> {
-        let Some(distro) = &mut self.distro else { return Some(LinkReply::Closed) };
-        let links = &mut distro.links;
-        links.check_stall(self.stalled_ms);
+        let links = &mut self.links;
+        links.check_stall(cx.env.stalled_ms);
         match request {
-            LinkRequest::Enable => distro.uses_links = true,
+            LinkRequest::Enable => self.uses_links = true,
             LinkRequest::Open { link, slots, is_synced } => {
                 links.open(link, slots, is_synced);
                 return Some(LinkReply::Opened { link });
@@ -40,7 +43,7 @@ impl OwnerState {
                 return Some(LinkReply::Admitted { connection });
             }
             LinkRequest::Receive { connection, message } => {
-                let response = self.receive(now, connection, message);
+                let response = self.receive(cx, heartbeats, retention, connection, message);
                 return Some(response.map_or(LinkReply::Closed, LinkReply::Send));
             }
             LinkRequest::End { connection } => links.end(connection),
@@ -51,44 +54,51 @@ impl OwnerState {
 
     /// Applies a message and returns the response. `None` if the connection is not admitted, or
     /// the message is truncated or about other slots; then nothing is applied.
-    fn receive(&mut self, now: Now, connection: u64, message: Bytes) -> Option<Bytes> {
-        let (peer, slots) = self.distro.as_ref()?.links.admitted(connection)?;
+    fn receive(
+        &mut self,
+        cx: &mut Context<'_>,
+        heartbeats: &mut Heartbeats,
+        retention: &mut Retention,
+        connection: u64,
+        message: Bytes,
+    ) -> Option<Bytes> {
+        let (peer, slots) = self.links.admitted(connection)?;
         let (items, digests) = message::decode(message)?;
         let is_whole = |of: &Digests| (of.first, of.digests.len()) == (slots.first, slots.count());
         if !items.iter().all(|(slot, _)| slots.contains(*slot)) || !digests.iter().all(is_whole) {
             return None;
         }
-        self.take_items(now, peer, &items);
-        let distro = self.distro.as_mut()?;
-        distro.links.received(connection, &items);
+        take_items(cx, heartbeats, retention, peer, &items);
+        let distro = cx.services.exchange_mut()?;
+        self.links.received(connection, &items);
         let Some(digests) = digests else { return Some(Differences::default().encode()) };
         let differ = distro.differ(peer, &digests);
-        distro.links.verified(connection, differ.clone());
+        self.links.verified(connection, differ.clone());
         Some(Differences { has_compared: true, slots: differ }.encode())
     }
 
     /// Queues changes and repairs, and passes messages to the tasks that wait for one.
-    pub(in crate::owner) fn drain_links(&mut self, now: Now, out: &mut Vec<Effect>) {
-        let shown = self.highest_revision();
-        let Some(distro) = &mut self.distro else { return };
-        distro.links.check_stall(self.stalled_ms);
-        distro.is_due |= distro.links.take_digest_request();
-        if distro.has_changes_for_links() {
-            let (items, digests) = distro.take_changes(now, &self.services, shown);
-            distro.links.put(&items, digests.as_ref());
+    pub(super) fn drain_links(&mut self, cx: &mut Context<'_>, out: &mut Vec<Effect>) {
+        let Some(exchange) = cx.services.exchange_mut() else { return };
+        self.links.check_stall(cx.env.stalled_ms);
+        if self.links.take_digest_request() {
+            exchange.compare();
         }
-        if !distro.links.is_ready() {
+        if self.has_changes_for_links(exchange)
+            && let Some((items, digests)) = cx.services.take_changes(cx.now)
+        {
+            self.links.put(&items, digests.as_ref());
+        }
+        if !self.links.is_ready() {
             return;
         }
-        while let Some((link, slots, after)) =
-            self.distro.as_ref().and_then(|distro| distro.links.next_repair())
-            && let Reply::Slots { items, next } = self.whole_slots(slots, after)
-            && let Some(distro) = &mut self.distro
+        while let Some((link, slots, after)) = self.links.next_repair()
+            && let Reply::Slots { items, next } =
+                whole_slots(cx.env.core, cx.services, slots, after)
         {
-            distro.links.put_page(now.tick_ms, link, &items, next);
+            self.links.put_page(cx.now.tick_ms, link, &items, next);
         }
-        let Some(distro) = &mut self.distro else { return };
-        distro.links.take_replies(|(from, waiter), reply| {
+        self.links.take_replies(|(from, waiter), reply| {
             let answer = Answer::Distro(Box::new(Reply::Link(reply)));
             let core_reply = CoreReply::Opened { waiter, answer };
             out.push(Effect::CoreReply { to: Home(from), core_reply });

@@ -10,6 +10,8 @@ use crate::message::effect::Effect;
 use crate::message::waiter::Waiter;
 use crate::naming::host::Ids;
 use crate::naming::rules::Rules;
+use crate::owner::OwnerState;
+use crate::time::Now;
 use nacre_proto::naming::Instance;
 
 const IP: &str = "10.0.0.1";
@@ -122,7 +124,7 @@ fn a_late_heartbeat_brings_nothing_older_back() {
             beat(&mut nodes[beats], 1_200);
             exchange(&mut nodes, 1_300, order);
             assert_eq!(nodes.each_ref().map(words), [["second"]; 3], "{order:?}, {registers}");
-            let keeps = nodes.iter().filter(|node| !node.heartbeats.is_empty()).count();
+            let keeps = nodes.iter().filter(|node| !node.heartbeats().is_empty()).count();
             assert_eq!(keeps, 1, "one node waits for its heartbeats");
         }
     }

@@ -7,6 +7,7 @@ use crate::message::effect::{Effect, Effects};
 use crate::message::waiter::Waiter;
 use crate::naming::host::Ids;
 use crate::naming::rules::Rules;
+use crate::owner::OwnerState;
 use nacre_proto::naming::Instance;
 
 const SELF: Core = Core(0);
@@ -166,7 +167,7 @@ fn checks_end_with_the_last_client_that_asks() {
     fixture.publish(client(2), &asking);
     fixture.withdraw(client(2));
     assert_eq!(fixture.asked(100_000), []);
-    assert!(!fixture.owner.checks.has_clients());
+    assert!(!fixture.owner.checks().has_clients());
 }
 
 #[test]
@@ -177,7 +178,9 @@ fn the_clients_of_other_nodes_are_checked_there() {
     for weight in [1, 2] {
         let hosts = (1..=weight).map(|last| host(&format!("10.0.1.{last}"), &[GRPC]));
         let publication = Box::new(Publication::Batch(hosts.collect()));
-        fixture.owner.put_version(fixture.now, &key(), remote, publication, weight).unwrap();
+        context!(fixture.owner, fixture.now)
+            .put_version(&key(), remote, publication, weight)
+            .unwrap();
     }
     assert_eq!(fixture.owner.check_tally().checked, 1);
 }

@@ -12,8 +12,8 @@ use crate::message::event::Cause;
 use crate::naming::host::{Beats, Host, Publication};
 use crate::naming::services::{Service, ServiceId};
 use crate::naming::version::Flags;
-use crate::owner::OwnerState;
-use crate::time::Now;
+use crate::owner::context::Context;
+use crate::owner::heartbeats::Heartbeats;
 
 /// What clients over HTTP have registered at an address. Not searched in very large services.
 fn registrations<'a>(
@@ -31,41 +31,48 @@ fn registrations<'a>(
     })
 }
 
-impl OwnerState {
+impl Heartbeats {
     /// The registration of an address that is made now: later than all that are known of it.
-    pub(super) fn registration(
+    pub fn registration(
         &self,
-        now: Now,
+        cx: &Context<'_>,
         key: &ServiceKey,
         ip: &str,
         port: i32,
     ) -> Registration {
-        let Some(distro) = &self.distro else {
-            return self.registration_at(now.unix_ms, key, ip, port);
+        let Some(distro) = cx.services.exchange() else {
+            return self.registration_at(cx, cx.now.unix_ms, key, ip, port);
         };
-        let service = self.services.find(key).and_then(|id| self.services.look(id));
+        let service = cx.services.service(key);
         let known = service.into_iter().flat_map(|service| registrations(service, ip, port));
-        let known = known.filter_map(|(of, ..)| of).chain(distro.endings.last(key, ip, port));
+        let known = known.filter_map(|(of, ..)| of).chain(self.endings.last(key, ip, port));
         let next_ms = known.map(|of| of.at_ms() + 1).max();
-        self.registration_at(distro.clock_ms(now).max(next_ms.unwrap_or(0)), key, ip, port)
+        self.registration_at(cx, distro.clock_ms(cx.now).max(next_ms.unwrap_or(0)), key, ip, port)
     }
 
     /// One that any other counts more than, unless that is over.
-    pub(super) fn first_registration(&self, key: &ServiceKey, ip: &str, port: i32) -> Registration {
-        let last = self.distro.as_ref().and_then(|distro| distro.endings.last(key, ip, port));
-        self.registration_at(last.map_or(0, |last| last.at_ms() + 1), key, ip, port)
+    pub(super) fn first_registration(
+        &self,
+        cx: &Context<'_>,
+        key: &ServiceKey,
+        ip: &str,
+        port: i32,
+    ) -> Registration {
+        let last = self.endings.last(key, ip, port);
+        self.registration_at(cx, last.map_or(0, |last| last.at_ms() + 1), key, ip, port)
     }
 
     /// One made at this time, or just after: once in a million another address has the same name.
     pub(super) fn registration_at(
         &self,
+        cx: &Context<'_>,
         at_ms: u64,
         key: &ServiceKey,
         ip: &str,
         port: i32,
     ) -> Registration {
-        let node = self.distro.as_ref().map_or(0, |distro| distro.members.own);
-        let service = self.services.find(key).and_then(|id| self.services.look(id));
+        let node = cx.env.members.as_ref().map_or(0, |members| members.own);
+        let service = cx.services.service(key);
         let is_free = |of: &Registration| {
             service.is_none_or(|service| service.publishers.get(of.client()).is_none())
         };
@@ -78,38 +85,38 @@ impl OwnerState {
     /// clients do so with what they had sent first, whatever came later.
     pub(super) fn beating_elsewhere(
         &self,
-        now: Now,
+        cx: &Context<'_>,
         key: &ServiceKey,
         address: &Place,
     ) -> Option<(Host, Beats, Registration)> {
-        self.distro.as_ref()?;
-        let service = self.services.look(self.services.find(key)?)?;
+        cx.services.exchange()?;
+        let service = cx.services.look(cx.services.find(key)?)?;
         let there = registrations(service, &address.ip, address.port);
         let there = there.filter(|(_, client, _)| matches!(client, ClientKey::Remote { .. }));
         let (of, _, host) = there.max_by_key(|(of, ..)| *of)?;
         let (ip, port) = (&address.ip, address.port);
         let registration = match of {
             // Just later than what it repeats, and earlier than what the client registers next.
-            Some(of) => self.registration_at(of.at_ms() + 1, key, ip, port),
-            None => self.registration(now, key, ip, port),
+            Some(of) => self.registration_at(cx, of.at_ms() + 1, key, ip, port),
+            None => self.registration(cx, key, ip, port),
         };
         Some((host.clone().published(), host.beats(), registration))
     }
 
     /// Replicates whether a client uses only this node, in case this node becomes unreachable.
-    pub(super) fn publish_route(&mut self, id: ServiceId, at: u32) {
-        let is_direct = self.heartbeats.route(at) == Route::DIRECT;
+    pub(super) fn publish_route(&mut self, cx: &mut Context<'_>, id: ServiceId, at: u32) {
+        let is_direct = self.table.route(at) == Route::DIRECT;
         let flags = if is_direct { Flags::DIRECT } else { Flags::NONE };
-        if self.distro.is_some() {
-            self.set_flags(id, self.heartbeats.publisher(at), flags);
+        if cx.services.exchange().is_some() {
+            cx.services.set_flags(id, self.table.publisher(at), flags);
         }
     }
 
     /// Whether nothing later is known of the address than what a client of another node has
     /// registered. What is earlier is to be ended then, by [`Self::end_earlier`].
-    pub(super) fn is_latest(
+    pub fn is_latest(
         &mut self,
-        now: Now,
+        cx: &mut Context<'_>,
         key: &ServiceKey,
         client: ClientKey,
         publication: &Publication,
@@ -117,23 +124,23 @@ impl OwnerState {
         let Some(registration) = Registration::of(client) else { return true };
         let [host] = publication.hosts() else { return true };
         let (ip, port) = (host.ip(), host.port());
-        if let Some(distro) = &mut self.distro {
-            distro.hear_clock(now, registration.at_ms());
-            let last = distro.endings.last(key, ip, port);
+        if let Some(distro) = cx.services.exchange_mut() {
+            distro.hear_clock(cx.now, registration.at_ms());
+            let last = self.endings.last(key, ip, port);
             if let Some(end) = last.filter(|end| registration <= *end) {
                 distro.tell_end(key, ip, port, end);
                 return false;
             }
         }
-        let Some(id) = self.services.find(key) else { return true };
-        if let Some(at) = self.heartbeats.find(id, ip, port)
-            && self.heartbeats.registered(at) > registration
+        let Some(id) = cx.services.find(key) else { return true };
+        if let Some(at) = self.table.find(id, ip, port)
+            && self.table.registered(at) > registration
         {
             // It may have been registered again without a change, of which others do not know.
-            self.rename(id, at);
+            self.rename(cx, id, at);
             return false;
         }
-        let Some(service) = self.services.look(id) else { return true };
+        let Some(service) = cx.services.look(id) else { return true };
         if service.publishers.get(client).is_some() {
             return true;
         }
@@ -144,19 +151,20 @@ impl OwnerState {
     }
 
     /// A client has registered: ends earlier registrations of its address.
-    pub(super) fn replace_earlier(&mut self, now: Now, id: ServiceId, client: ClientKey) {
-        let Some(service) = self.services.look(id).filter(|_| self.distro.is_some()) else {
+    pub fn replace_earlier(&mut self, cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
+        let Some(service) = cx.services.look(id).filter(|_| cx.services.exchange().is_some())
+        else {
             return;
         };
         let Some([host]) = service.publishers.get(client).map(Publication::hosts) else { return };
         let (ip, port) = (host.ip().to_owned(), host.port());
         match Registration::of(client) {
-            Some(registration) => self.end_earlier(now, id, (&ip, port), registration),
+            Some(registration) => self.end_earlier(cx, id, (&ip, port), registration),
             // An older version does not say when. So it counts whose client it is.
             None if client.beats() => {
-                let members = self.distro.as_ref().map(|distro| &distro.members);
+                let members = cx.env.members.as_ref();
                 if members.is_some_and(|members| members.other(&ip, port).is_some()) {
-                    self.leave(now, id, &ip, port);
+                    self.leave(cx, id, &ip, port);
                 }
             }
             None => {}
@@ -166,44 +174,44 @@ impl OwnerState {
     /// Ends what was registered at an address before this.
     pub(super) fn end_earlier(
         &mut self,
-        now: Now,
+        cx: &mut Context<'_>,
         id: ServiceId,
         (ip, port): (&str, i32),
         than: Registration,
     ) {
-        let own = self.heartbeats.find(id, ip, port);
-        if own.is_some_and(|at| self.heartbeats.registered(at) < than) {
-            self.leave(now, id, ip, port);
+        let own = self.table.find(id, ip, port);
+        if own.is_some_and(|at| self.table.registered(at) < than) {
+            self.leave(cx, id, ip, port);
         }
-        let Some(service) = self.services.look(id) else { return };
+        let Some(service) = cx.services.look(id) else { return };
         let others = registrations(service, ip, port).filter(|(of, client, _)| {
             matches!(client, ClientKey::Remote { .. }) && of.is_some_and(|of| of < than)
         });
         for client in others.map(|(_, client, _)| client).collect::<Vec<_>>() {
-            self.take(now, id, client, Cause::Node);
+            cx.take(id, client, Cause::Node);
         }
     }
 
     /// Whatever was registered at an address up to this is over.
-    pub(super) fn end(
+    pub fn end(
         &mut self,
-        now: Now,
+        cx: &mut Context<'_>,
         key: &ServiceKey,
         (ip, port): (&str, i32),
         end: Registration,
     ) {
-        if let Some(distro) = &mut self.distro {
-            distro.hear_clock(now, end.at_ms());
-            distro.endings.end(now.tick_ms, (key, ip, port), end);
+        if let Some(distro) = cx.services.exchange_mut() {
+            distro.hear_clock(cx.now, end.at_ms());
+            self.endings.end(cx.now.tick_ms, (key, ip, port), end);
         }
-        if let Some(id) = self.services.find(key) {
-            self.end_earlier(now, id, (ip, port), end.next());
+        if let Some(id) = cx.services.find(key) {
+            self.end_earlier(cx, id, (ip, port), end.next());
         }
     }
 
     /// An instance has missed its heartbeats: tells the other nodes that it has not moved.
-    pub(super) fn tell_end(&mut self, id: ServiceId, client: ClientKey) {
-        let Some((distro, service)) = self.distro.as_mut().zip(self.services.look(id)) else {
+    pub(super) fn tell_end(&mut self, cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
+        let Some((distro, service)) = cx.services.exchange_with(id) else {
             return;
         };
         let hosts = service.publishers.get(client).map(Publication::hosts);
@@ -214,68 +222,51 @@ impl OwnerState {
 
     /// Another node has an instance of one of its clients no more. If nobody has said that it is
     /// over, its client has moved, and stays until it is heard where it is.
-    pub(super) fn lose(&mut self, now: Now, id: ServiceId, client: ClientKey) {
-        let Some(service) = self.services.get(id) else { return };
+    pub fn lose(&mut self, cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
+        let Some(service) = cx.services.look(id) else { return };
         let (ClientKey::Remote { core, slot, generation, .. }, Some(_)) =
             (client, Registration::of(client))
         else {
-            return self.take(now, id, client, Cause::Node);
+            return cx.take(id, client, Cause::Node);
         };
         let moving = ClientKey::Remote { peer: Peer::MOVING, core, slot, generation };
         let Some((version, _)) = service.publishers.versioned(client) else { return };
         // In a large service it would not be found when its client is heard elsewhere.
         let is_large = service.publishers.len() > REPLACED_SEARCHED_MAX;
-        let has_room = self.distro.as_ref().is_some_and(|distro| distro.endings.has_room());
+        let has_room = cx.services.exchange().is_some() && self.endings.has_room();
         if is_large || !has_room || service.publishers.get(moving).is_some() {
-            return self.take(now, id, client, Cause::Node);
+            return cx.take(id, client, Cause::Node);
         }
-        service.publishers.rename(client, moving);
-        self.unsaved.record(&service.key, moving);
-        self.unsaved.record(&service.key, client);
-        if let Some(distro) = &mut self.distro {
-            distro.note(&service.key, client, version, 0);
-            distro.note(&service.key, moving, 0, version);
-            distro.endings.moves(now.tick_ms, service.key.clone(), moving);
-        }
+        self.endings.moves(cx.now.tick_ms, service.key.clone(), moving);
+        cx.services.rename_remote(id, client, moving, version);
     }
 
     /// Ends what was not heard of elsewhere in time.
-    pub(super) fn end_moves(&mut self, now: Now) {
-        let conditions = self.retention.reachability.conditions;
+    pub fn end_moves(&mut self, cx: &mut Context<'_>) {
+        let (now, conditions) = (cx.now, cx.env.reachability.conditions);
         let has_expired = |since_ms| {
             let elapsed_ms = now.tick_ms.saturating_sub(since_ms);
             Retained::new(retention::Cause::Handover, elapsed_ms).has_expired(conditions)
         };
-        while let Some(distro) = &mut self.distro
-            && let Some((service, client)) = distro.endings.next_due(now.tick_ms, has_expired)
-        {
-            if let Some(id) = self.services.find(&service) {
-                self.take(now, id, client, Cause::Node);
+        while let Some((service, client)) = self.endings.next_due(cx.now.tick_ms, has_expired) {
+            if let Some(id) = cx.services.find(&service) {
+                cx.take(id, client, Cause::Node);
             }
         }
     }
 
     /// Another node has this instance now.
-    fn leave(&mut self, now: Now, id: ServiceId, ip: &str, port: i32) {
-        let Some(at) = self.heartbeats.find(id, ip, port) else { return };
-        let publisher = self.heartbeats.publisher(at);
-        self.heartbeats.remove(at);
-        self.take(now, id, publisher, Cause::Node);
+    fn leave(&mut self, cx: &mut Context<'_>, id: ServiceId, ip: &str, port: i32) {
+        let Some(at) = self.table.find(id, ip, port) else { return };
+        let publisher = self.table.publisher(at);
+        self.table.remove(at);
+        cx.take(id, publisher, Cause::Node);
     }
 
     /// Names a client by its last registration, and tells the other nodes.
-    pub(super) fn rename(&mut self, id: ServiceId, at: u32) {
-        let before = self.heartbeats.publisher(at);
-        let client = self.heartbeats.rename(at);
-        let Some(service) = self.services.get(id).filter(|_| client != before) else { return };
-        service.publishers.rename(before, client);
-        self.unsaved.record(&service.key, client);
-        self.unsaved.record(&service.key, before);
-        let version = service.publishers.versioned(client).map_or(0, |(version, _)| version);
-        if let Some(distro) = &mut self.distro {
-            distro.changed(&service.key, client, 0, version);
-            distro.changed(&service.key, before, version, 0);
-        }
+    pub(super) fn rename(&mut self, cx: &mut Context<'_>, id: ServiceId, at: u32) {
+        let before = self.table.publisher(at);
+        cx.services.rename(id, before, self.table.rename(at));
     }
 }
 

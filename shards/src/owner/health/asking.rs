@@ -8,16 +8,19 @@ use crate::health::probe::Probe;
 use crate::key::{ClientKey, ServiceKey};
 use crate::message::event::Cause;
 use crate::naming::host::{Host, Publication};
-use crate::naming::services::{Service, ServiceId};
-use crate::owner::OwnerState;
+use crate::naming::services::{Service, ServiceId, Services};
 use crate::owner::checker::{CheckedInstance, OF_CLIENT, Verdict};
+use crate::owner::environment::Environment;
+use crate::owner::health::HealthChecks;
+use crate::owner::table::ServiceTable;
 use crate::time::Now;
+use crate::wheel::Wheel;
 
 /// The address of an instance in its service.
 pub type Address = (Box<str>, i32);
 
 /// The addresses at which instances of a client of this node ask for checks.
-pub fn asking(service: &Service, publisher: ClientKey) -> Vec<Address> {
+fn asking(service: &Service, publisher: ClientKey) -> Vec<Address> {
     if !is_own(publisher) {
         return Vec::new();
     }
@@ -43,16 +46,27 @@ fn is_asking(service: &Service, ip: &str, port: i32) -> bool {
     all.any(|(_, client, publication)| is_own(client) && publication.hosts().iter().any(asks))
 }
 
-impl OwnerState {
+impl HealthChecks {
+    /// The checked addresses of a client. Looks up its service only if any client has checks.
+    pub fn checked_addresses<'a>(
+        &self,
+        publisher: ClientKey,
+        service: impl FnOnce() -> Option<&'a Service>,
+    ) -> Vec<Address> {
+        let service = self.checks.has_clients().then(service).flatten();
+        service.map_or_else(Vec::new, |service| asking(service, publisher))
+    }
+
     /// A client of this node publishes something else than before: ends checks of what is gone, and
     /// begins those of what has come.
-    pub(super) fn follow_asking(
+    pub fn follow_asking(
         &mut self,
         now: Now,
-        (id, publisher): (ServiceId, ClientKey),
+        env: &Environment,
+        wheel: &mut Wheel,
+        (service, publisher): (&Service, ClientKey),
         before: &[Address],
     ) {
-        let Some(service) = self.services.look(id) else { return };
         let key = service.key.clone();
         let publication = service.publishers.get(publisher);
         let hosts = publication.into_iter().flat_map(|publication| publication.hosts());
@@ -77,29 +91,33 @@ impl OwnerState {
                 revision: OF_CLIENT,
             };
             // Beyond the limit an instance is not checked.
-            self.with_checks(now, |checks, means| checks.put(&subject, means));
+            self.with_checks(now, env, wheel, |checks, means| checks.put(&subject, means));
         }
     }
+}
 
-    /// Applies the result of a check.
-    pub(super) fn judged(&mut self, now: Now, verdict: &Verdict) {
-        let Verdict { service, ip, port, standing } = verdict;
-        for (id, client) in self.publishers_at(service, ip, *port) {
-            self.change_publication(now, (id, client), Cause::HealthCheck, |publication| {
-                publication.set_standing(ip, *port, *standing)
-            });
-        }
-    }
-
-    fn publishers_at(&self, key: &ServiceKey, ip: &str, port: i32) -> Vec<(ServiceId, ClientKey)> {
-        let Some(id) = self.services.find(key) else { return Vec::new() };
-        let publishers = self.services.look(id).into_iter().flat_map(|of| of.publishers.from(0));
-        let own = publishers.filter(|(_, client, _)| is_own(*client));
-        let there = own.filter(|(.., publication)| {
-            publication.hosts().iter().any(|host| host.is_at(ip, port))
+/// Applies the result of a check.
+pub fn judged(services: &mut ServiceTable, now: Now, verdict: &Verdict) {
+    let Verdict { service, ip, port, standing } = verdict;
+    for (id, client) in publishers_at(services, service, ip, *port) {
+        services.change_publication(now, (id, client), Cause::HealthCheck, |publication| {
+            publication.set_standing(ip, *port, *standing)
         });
-        there.map(|(_, client, _)| (id, client)).collect()
     }
+}
+
+fn publishers_at(
+    services: &Services,
+    key: &ServiceKey,
+    ip: &str,
+    port: i32,
+) -> Vec<(ServiceId, ClientKey)> {
+    let Some(id) = services.find(key) else { return Vec::new() };
+    let publishers = services.look(id).into_iter().flat_map(|of| of.publishers.from(0));
+    let own = publishers.filter(|(_, client, _)| is_own(*client));
+    let there =
+        own.filter(|(.., publication)| publication.hosts().iter().any(|host| host.is_at(ip, port)));
+    there.map(|(_, client, _)| (id, client)).collect()
 }
 
 #[cfg(test)]

@@ -1,0 +1,89 @@
+//! What heartbeats, retention, Distro and the request handlers work on: the time, the environment,
+//! the timers and the service table.
+//!
+//! Publications are added and removed through the context, so that the health checks of their
+//! instances start and end with them. It gives no access to any other component.
+
+use crate::key::{ClientKey, ServiceKey};
+use crate::message::event::Cause;
+use crate::naming::host::Publication;
+use crate::naming::services::ServiceId;
+use crate::owner::environment::Environment;
+use crate::owner::health::{HealthChecks, asking};
+use crate::owner::table::ServiceTable;
+use crate::time::Now;
+use crate::wheel::Wheel;
+
+pub struct Context<'a> {
+    pub now: Now,
+    pub env: &'a Environment,
+    pub wheel: &'a mut Wheel,
+    pub services: &'a mut ServiceTable,
+    health: &'a mut HealthChecks,
+}
+
+impl<'a> Context<'a> {
+    pub fn new(
+        now: Now,
+        env: &'a Environment,
+        wheel: &'a mut Wheel,
+        services: &'a mut ServiceTable,
+        health: &'a mut HealthChecks,
+    ) -> Self {
+        Self { now, env, wheel, services, health }
+    }
+
+    pub fn run_time_ms(&self) -> u64 {
+        self.env.run_time_ms(self.now)
+    }
+
+    /// Sets what a client publishes. `version` is 0 unless another node has given it one. `Err` is
+    /// Nacos' text if the service is persistent.
+    pub fn put_version(
+        &mut self,
+        key: &ServiceKey,
+        publisher: ClientKey,
+        publication: Box<Publication>,
+        version: u32,
+    ) -> Result<ServiceId, String> {
+        let asks = asking::asks(publisher, &publication);
+        let asked = self.health.checked_addresses(publisher, || self.services.service(key));
+        let (id, is_changed) =
+            self.services.put_version(self.now, self.env, key, publisher, publication, version)?;
+        if is_changed && (asks || !asked.is_empty()) {
+            self.follow_asking(id, publisher, &asked);
+        }
+        Ok(id)
+    }
+
+    /// Removes what a client publishes.
+    pub fn take(&mut self, id: ServiceId, publisher: ClientKey, cause: Cause) {
+        let asked = self.health.checked_addresses(publisher, || self.services.look(id));
+        self.services.take(self.now, self.env, id, publisher, cause);
+        if !asked.is_empty() {
+            self.follow_asking(id, publisher, &asked);
+        }
+    }
+
+    fn follow_asking(&mut self, id: ServiceId, publisher: ClientKey, before: &[asking::Address]) {
+        let Some(service) = self.services.look(id) else { return };
+        self.health.follow_asking(self.now, self.env, self.wheel, (service, publisher), before);
+    }
+
+    /// Sets the health of what a client publishes.
+    pub fn set_healthy(&mut self, id: ServiceId, publisher: ClientKey, healthy: bool) {
+        self.services.change_publication(
+            self.now,
+            (id, publisher),
+            Cause::Heartbeat,
+            |publication| publication.set_healthy(healthy),
+        );
+    }
+
+    /// Reports a change of the replicated entry of a service to the health checks.
+    pub fn queue_check(&mut self, id: ServiceId) {
+        if let Some(service) = self.services.get(id) {
+            self.health.queue_check(id, service);
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! Connects the subscriptions of polling clients to their services, and sends their datagrams.
+
+use crate::auth::resource::of_service;
+use crate::auth::{Action, Subject};
+use crate::config::table::Tables;
+use crate::key::ServiceKey;
+use crate::limits::{DATAGRAM_LIST_BYTES_MAX, DATAGRAMS_PER_TURN_MAX};
+use crate::message::call::Poller;
+use crate::message::effect::Effect;
+use crate::naming::services::{Service, ServiceId};
+use crate::naming::view::Filter;
+use crate::owner::context::Context;
+use crate::owner::poller::{Followed, Pollers, Ready};
+use crate::wheel::Tick;
+use bytes::Bytes;
+
+impl Pollers {
+    /// Subscribes a polling client. The service may have no publisher yet: the first one is a
+    /// change.
+    pub fn subscribe(
+        &mut self,
+        cx: &mut Context<'_>,
+        key: &ServiceKey,
+        filter: &Filter,
+        poller: Poller,
+    ) {
+        // The client polls anyway.
+        if cx.env.tables.budget().admit_watches(0, 1).is_err() {
+            return;
+        }
+        let lived_ms = cx.run_time_ms();
+        let (id, service) = cx.services.get_or_create(key, cx.now.unix_ms);
+        match self.follow(id, poller, filter, lived_ms, cx.wheel) {
+            Followed::New(at) => service.pollers.get_or_insert_default().0.push(at),
+            Followed::Known => {}
+            Followed::Full => cx.services.remove_idle(id),
+        }
+    }
+
+    pub fn handle_timer(&mut self, cx: &mut Context<'_>, at: u32, tick: Tick) {
+        let Some(id) = self.due(at, tick, cx.run_time_ms(), cx.wheel) else { return };
+        let Some(service) = cx.services.get(id) else { return };
+        if let Some(pollers) = &mut service.pollers {
+            pollers.0.retain(|other| *other != at);
+            if pollers.0.is_empty() {
+                service.pollers = None;
+            }
+        }
+        cx.services.remove_idle(id);
+    }
+
+    /// Sends datagrams to polling clients, a bounded number at a time. True if a large list has to
+    /// wait before it is built again.
+    pub fn drain_pollers(&mut self, cx: &mut Context<'_>, out: &mut Vec<Effect>) -> bool {
+        if !cx.env.is_push_enabled() {
+            return false;
+        }
+        let lived_ms = cx.run_time_ms();
+        while let Some(id) = cx.services.next_polled() {
+            let Some(service) = cx.services.get(id) else { continue };
+            service.pollers_queued = false;
+            for at in service.pollers.iter().flat_map(|pollers| pollers.0.iter()) {
+                self.want(*at, lived_ms, cx.wheel);
+            }
+        }
+        let tables = &cx.env.tables;
+        // Subscriptions to one service follow each other, most of them with the same filter.
+        let mut last: Option<(ServiceId, Box<str>, u64, Bytes)> = None;
+        for _ in 0..DATAGRAMS_PER_TURN_MAX {
+            let Some(ready) = self.next_ready() else { return false };
+            let Ready { at, service: id, to, filter, user } = ready;
+            if cx.services.get(id).is_none_or(|service| !may_read(tables, user, service)) {
+                continue;
+            }
+            let clusters = filter.clusters.as_deref().unwrap_or("");
+            let same = last.as_ref().filter(|last| last.0 == id && *last.1 == *clusters);
+            let (number, list) = match same {
+                Some((.., number, list)) => (*number, list.clone()),
+                None => {
+                    let showing = cx.env.showing();
+                    let Some(service) = cx.services.get(id) else { continue };
+                    let Some(view) = service.view_to_push(cx.now.tick_ms, showing) else {
+                        self.put_back(at);
+                        return true;
+                    };
+                    let list = view.grouped_body(filter);
+                    let clusters = clusters.into();
+                    let number = self.number(cx.now.unix_ms);
+                    last = Some((id, clusters, number, list.clone()));
+                    (number, list)
+                }
+            };
+            if list.len() > DATAGRAM_LIST_BYTES_MAX {
+                continue;
+            }
+            self.sent(at, number, lived_ms, cx.wheel);
+            out.push(Effect::Datagram { to, number, list });
+        }
+        false
+    }
+}
+
+/// Whether a polling client may read a service. Checked for each datagram, since rights can change
+/// between two polls.
+fn may_read(tables: &Tables, user: Option<&Subject>, service: &Service) -> bool {
+    let Some(user) = user else { return true };
+    tables.identities().now().decide(user, Action::Read, &of_service(&service.key)).is_ok()
+}

@@ -1,0 +1,551 @@
+//! The service table of one core, with everything that must be notified of a change.
+//!
+//! Publications and replicated entries change only here. Each change updates the counters, the
+//! quota ledger, the Distro digests, the unsaved changes and the journal in the same step, and
+//! queues the notifications of home cores, polling clients and the directory core.
+
+use crate::budget::quota::account;
+use crate::budget::usage::Ledger;
+use crate::config::table::Tables;
+use crate::counts::ServiceCounts;
+use crate::distro::item::Items;
+use crate::distro::limits::REVISION_LEAP_MS;
+use crate::distro::{Digests, Reply};
+use crate::key::{ClientKey, Core, Home, ServiceKey};
+use crate::limits::CHANGES_PER_TURN_MAX;
+use crate::message::CoreReply;
+use crate::message::effect::Effect;
+use crate::message::event::Cause;
+use crate::naming::host::Publication;
+use crate::naming::namespace_revisions::NamespaceRevisions;
+use crate::naming::publishers::Put;
+use crate::naming::replicated::Entry;
+use crate::naming::services::{Service, ServiceId, Services};
+use crate::naming::version::Flags;
+use crate::owner::environment::Environment;
+use crate::owner::events::EventRecorder;
+use crate::owner::exchange::Exchange;
+use crate::owner::list_readers::ListReaders;
+use crate::owner::listing::Listing;
+use crate::owner::unsaved::Unsaved;
+use crate::time::Now;
+use std::collections::VecDeque;
+use std::ops::Deref;
+use std::sync::Arc;
+
+#[derive(Debug)]
+pub struct ServiceTable {
+    services: Services,
+    changes: Changes,
+    listing: Listing,
+    publications: usize,
+    instances: usize,
+    /// Persistent instances.
+    persistent: usize,
+    /// What each namespace uses for ephemeral instances on this core.
+    ledger: Ledger,
+    /// What other nodes must be told. `None` on a node that runs alone.
+    distro: Option<Exchange>,
+    unsaved: Unsaved,
+    events: EventRecorder,
+}
+
+/// Read-only lookups.
+impl Deref for ServiceTable {
+    type Target = Services;
+
+    fn deref(&self) -> &Services {
+        &self.services
+    }
+}
+
+/// Home cores and polling clients that have not been sent the latest state.
+#[derive(Debug)]
+struct Changes {
+    /// Per home core: services it has not been sent the latest state of. Each at most once.
+    dirty: Vec<VecDeque<ServiceId>>,
+    /// The number of entries in `dirty`.
+    dirty_count: usize,
+    /// Services whose polling clients have not been sent the latest state. Each at most once.
+    polled: VecDeque<ServiceId>,
+    /// The highest revision given to a change.
+    revision: u64,
+    /// New revisions are higher than this one.
+    floor: u64,
+    namespaces: Arc<NamespaceRevisions>,
+}
+
+impl Changes {
+    /// Gives a service a new revision, and queues it for its interested home cores and polling
+    /// clients.
+    fn change(&mut self, now: Now, id: ServiceId, service: &mut Service) {
+        service.changed(now.tick_ms, now.unix_ms.max(self.floor + 1));
+        self.revision = self.revision.max(service.revision);
+        self.namespaces.advance(service.key.namespace());
+        for home in service.interest.iter() {
+            if service.dirty.insert(home) {
+                self.dirty[usize::from(home.0)].push_back(id);
+                self.dirty_count += 1;
+            }
+        }
+        if service.pollers.is_some() && !std::mem::replace(&mut service.pollers_queued, true) {
+            self.polled.push_back(id);
+        }
+    }
+}
+
+impl ServiceTable {
+    pub fn new(env: &Environment) -> Self {
+        Self {
+            services: Services::new(env.hasher.clone()),
+            changes: Changes {
+                dirty: vec![VecDeque::new(); usize::from(env.map.cores)],
+                dirty_count: 0,
+                polled: VecDeque::new(),
+                revision: 0,
+                floor: 0,
+                namespaces: Arc::default(),
+            },
+            listing: Listing::new(env.map, &env.rules),
+            publications: 0,
+            instances: 0,
+            persistent: 0,
+            ledger: Ledger::default(),
+            distro: None,
+            unsaved: Unsaved::default(),
+            events: EventRecorder::new(env.core, env.hasher.clone()),
+        }
+    }
+
+    pub fn read_from(&mut self, tables: &Tables) {
+        self.ledger = Ledger::new(tables.budget().usage().clone());
+        self.changes.namespaces = Arc::clone(tables.namespace_revisions());
+    }
+
+    pub fn replicate(&mut self, env: &Environment) {
+        self.distro = Some(Exchange::new(env.map, env.core));
+    }
+
+    pub fn exchange(&self) -> Option<&Exchange> {
+        self.distro.as_ref()
+    }
+
+    pub fn exchange_mut(&mut self) -> Option<&mut Exchange> {
+        self.distro.as_mut()
+    }
+
+    pub fn exchange_with(&mut self, id: ServiceId) -> Option<(&mut Exchange, &Service)> {
+        self.distro.as_mut().zip(self.services.look(id))
+    }
+
+    pub fn events(&mut self) -> &mut EventRecorder {
+        &mut self.events
+    }
+
+    /// For caches, subscriptions and queue flags. Publications must not be changed through it.
+    pub fn get(&mut self, id: ServiceId) -> Option<&mut Service> {
+        self.services.get(id)
+    }
+
+    pub fn get_or_create(&mut self, key: &ServiceKey, unix_ms: u64) -> (ServiceId, &mut Service) {
+        self.services.get_or_create(key, unix_ms)
+    }
+
+    pub fn remove_idle(&mut self, id: ServiceId) {
+        self.services.remove_idle(id);
+    }
+
+    pub fn absent_revision(&mut self, unix_ms: u64) -> u64 {
+        self.services.absent_revision(unix_ms)
+    }
+
+    /// Drops the owner's notes on replicated state if nothing is left of it, then the service if
+    /// idle.
+    pub fn drop_idle(&mut self, id: ServiceId) {
+        let Some(service) = self.services.get(id) else { return };
+        if service.logged.as_ref().is_some_and(|logged| logged.is_idle()) {
+            service.logged = None;
+        }
+        self.services.remove_idle(id);
+    }
+
+    /// The service of this name.
+    pub fn service(&self, key: &ServiceKey) -> Option<&Service> {
+        self.services.at(self.services.find(key)?.slot())
+    }
+
+    /// Whether the service exists for Nacos: published, created, or not cleaned up yet.
+    pub fn is_there(&self, key: &ServiceKey) -> bool {
+        self.service(key).is_some_and(|service| service.listed)
+    }
+
+    /// From now on only higher revisions are used: clients may have seen this one before a restart,
+    /// or on another node.
+    pub fn begin_above(&mut self, revision: u64) {
+        self.changes.floor = self.changes.floor.max(revision);
+        self.services.raise_floor(revision);
+    }
+
+    /// The highest revision that was shown.
+    pub fn highest_revision(&self) -> u64 {
+        self.changes.revision.max(self.services.created()).max(self.services.floor() + 1)
+    }
+
+    /// Continues above a peer's revision. If that is far ahead of the clock, a starting node also
+    /// raises the services that it has loaded from the log, which no change would raise otherwise.
+    pub fn follow_revision(&mut self, now: Now, env: &Environment, revision: u64) {
+        let is_leap = revision > self.changes.floor.max(now.unix_ms) + REVISION_LEAP_MS;
+        self.begin_above(revision);
+        if is_leap && !env.reachability.has_started {
+            for id in self.services.ids() {
+                if let Some(service) = self.services.get(id) {
+                    self.changes.change(now, id, service);
+                }
+            }
+        }
+    }
+
+    /// Stores a publication. Returns its service, and whether the publication has changed.
+    pub fn put_version(
+        &mut self,
+        now: Now,
+        env: &Environment,
+        key: &ServiceKey,
+        publisher: ClientKey,
+        publication: Box<Publication>,
+        version: u32,
+    ) -> Result<(ServiceId, bool), String> {
+        debug_assert_eq!(env.map.owner(key).0, env.core, "another core's service");
+        let (id, service) = self.services.get_or_create(key, now.unix_ms);
+        if !service.takes_clients(now.tick_ms) {
+            let what = match *publication {
+                Publication::One(_) => "register",
+                Publication::Batch(_) => "batch register",
+            };
+            return Err(format!(
+                "Current service {} is persistent service, can't {what} ephemeral instance.",
+                key.grouped()
+            ));
+        }
+        let first = !service.is_published();
+        let instances = publication.hosts().len();
+
+        let earlier = self.events.earlier(service, publisher);
+        let old = service.publishers.get(publisher).map(|old| old.footprint(key));
+        self.ledger.add(account(key), publication.footprint(key) - old.unwrap_or_default());
+        let put = service.publishers.put(publisher, publication, &env.hasher);
+        if let Some(distro) = &mut self.distro
+            && (put != Put::Same || version != 0)
+        {
+            let version = if version == 0 { distro.next_version() } else { version };
+            let before = service.publishers.set_version(publisher, version);
+            distro.changed(key, publisher, before, version);
+        } else if version != 0 {
+            // The flags of an instance from the last run.
+            service.publishers.set_version(publisher, version);
+        }
+        if put != Put::Same || version != 0 {
+            self.unsaved.record(key, publisher);
+        }
+        match put {
+            Put::Same => return Ok((id, false)),
+            Put::First => self.publications += 1,
+            Put::Replaced(before) => self.instances -= before,
+        }
+        self.instances += instances;
+        if first {
+            service.listed = true;
+            self.listing.queue_name(id, service);
+        }
+        self.changes.change(now, id, service);
+        if let Some(earlier) = earlier {
+            let is_remote = matches!(publisher, ClientKey::Remote { .. });
+            let cause = if is_remote { Cause::Node } else { Cause::Request };
+            self.events.record_publication(now, (service, publisher), &earlier, cause);
+        }
+        Ok((id, true))
+    }
+
+    /// Removes what a client publishes.
+    pub fn take(
+        &mut self,
+        now: Now,
+        env: &Environment,
+        id: ServiceId,
+        publisher: ClientKey,
+        cause: Cause,
+    ) {
+        let Some(service) = self.services.get(id) else { return };
+        let Some((version, publication)) = service.publishers.versioned(publisher) else { return };
+        self.ledger.add(account(&service.key), -publication.footprint(&service.key));
+        let earlier = self.events.earlier(service, publisher);
+
+        let Some(instances) = service.publishers.withdraw(publisher, &env.hasher) else { return };
+        if let Some(distro) = &mut self.distro {
+            match cause {
+                // The others see by themselves that it has moved. Told by this node, they might
+                // hear that it is gone before they hear where it is.
+                Cause::Node => distro.note(&service.key, publisher, version, 0),
+                _ => distro.changed(&service.key, publisher, version, 0),
+            }
+        }
+        self.unsaved.record(&service.key, publisher);
+        self.publications -= 1;
+        self.instances -= instances;
+        self.changes.change(now, id, service);
+        if !service.is_published() {
+            self.listing.queue_name(id, service);
+            self.listing.queue_cleaning(id, service);
+        }
+        if let Some(earlier) = earlier {
+            self.events.record_publication(now, (service, publisher), &earlier, cause);
+        }
+    }
+
+    /// Changes what a client publishes. `change` returns whether it did.
+    pub fn change_publication(
+        &mut self,
+        now: Now,
+        (id, publisher): (ServiceId, ClientKey),
+        cause: Cause,
+        change: impl FnOnce(&mut Publication) -> bool,
+    ) {
+        let Some(service) = self.services.get(id) else { return };
+        let earlier = self.events.earlier(service, publisher);
+        let publication = service.publishers.get_mut(publisher);
+        if publication.is_some_and(change) {
+            if let Some(distro) = &mut self.distro {
+                let before = service.publishers.versioned(publisher).map_or(0, |of| of.0);
+                let version = Flags::from_version(before).to_version(distro.next_version());
+                service.publishers.set_version(publisher, version);
+                distro.changed(&service.key, publisher, before, version);
+            }
+            self.unsaved.record(&service.key, publisher);
+            self.changes.change(now, id, service);
+            if let Some(earlier) = earlier {
+                self.events.record_publication(now, (service, publisher), &earlier, cause);
+            }
+        }
+    }
+
+    /// Replaces the flags of a local publication, and replicates them if they have changed.
+    pub fn set_flags(&mut self, id: ServiceId, client: ClientKey, flags: Flags) {
+        let Some(service) = self.services.get(id) else { return };
+        let Some((before, _)) = service.publishers.versioned(client) else { return };
+        if Flags::from_version(before) == flags {
+            return;
+        }
+        let counter = self.distro.as_mut().map_or(0, |distro| distro.next_version());
+        let version = flags.to_version(counter);
+        service.publishers.set_version(client, version);
+        self.unsaved.record(&service.key, client);
+        if let Some(distro) = &mut self.distro {
+            distro.changed(&service.key, client, before, version);
+        }
+    }
+
+    /// Gives a local client another key, and replicates that.
+    pub fn rename(&mut self, id: ServiceId, before: ClientKey, client: ClientKey) {
+        let Some(service) = self.services.get(id).filter(|_| client != before) else { return };
+        service.publishers.rename(before, client);
+        self.unsaved.record(&service.key, client);
+        self.unsaved.record(&service.key, before);
+        let version = service.publishers.versioned(client).map_or(0, |(version, _)| version);
+        if let Some(distro) = &mut self.distro {
+            distro.changed(&service.key, client, 0, version);
+            distro.changed(&service.key, before, version, 0);
+        }
+    }
+
+    /// Gives a remote client another key and version. Other nodes are not notified.
+    pub fn rename_remote(&mut self, id: ServiceId, client: ClientKey, to: ClientKey, version: u32) {
+        let Some((distro, service)) = self.distro.as_mut().zip(self.services.get(id)) else {
+            return;
+        };
+        service.publishers.rename(client, to);
+        let before = service.publishers.set_version(to, version);
+        self.unsaved.record(&service.key, to);
+        self.unsaved.record(&service.key, client);
+        distro.note(&service.key, client, before, 0);
+        distro.note(&service.key, to, 0, version);
+    }
+
+    /// Replaces the replicated entry of a service. Returns the service and its previous entry.
+    pub fn set_entry(
+        &mut self,
+        now: Now,
+        key: &ServiceKey,
+        entry: Option<Arc<Entry>>,
+    ) -> (ServiceId, Option<Arc<Entry>>) {
+        let (id, service) = self.services.get_or_create(key, now.unix_ms);
+        let before = (service.listed, service.is_published());
+        let earlier = self.events.all_earlier(service);
+        let logged = service.logged.get_or_insert_default();
+        let old = std::mem::replace(&mut logged.entry, entry.clone());
+        let count =
+            |entry: &Option<Arc<Entry>>| entry.as_ref().map_or(0, |entry| entry.instances.len());
+        self.persistent = self.persistent + count(&entry) - count(&old);
+        let explicit_of = |entry: &Option<Arc<Entry>>| entry.as_ref()?.explicit.clone();
+        let (was_set, is_set) = (explicit_of(&old), explicit_of(&entry));
+        let revision = |explicit: &Option<Arc<_>>| {
+            explicit
+                .as_ref()
+                .map(|explicit: &Arc<crate::naming::replicated::Explicit>| explicit.revision)
+        };
+        let published = service.is_published();
+        let is_touched = is_set.is_some() && revision(&was_set) != revision(&is_set);
+        if published || is_touched {
+            service.listed = true;
+        } else if was_set.is_some() && is_set.is_none() {
+            service.listed = false;
+            service.persistent = false;
+        }
+        let ephemeral = is_set.as_ref().is_none_or(|explicit| explicit.ephemeral);
+        if count(&entry) > 0 || (is_set.is_some() && !ephemeral && service.publishers.is_empty()) {
+            service.persistent = true;
+        } else if is_touched && was_set.is_none() {
+            service.persistent = false;
+        }
+        if before != (service.listed, published) {
+            self.listing.queue_name(id, service);
+        }
+        if service.listed && !published {
+            self.listing.queue_cleaning(id, service);
+        }
+
+        self.changes.change(now, id, service);
+        if let Some(earlier) = earlier {
+            self.events.record_replicated(now, service, &earlier);
+        }
+        (id, old)
+    }
+
+    /// Removes an empty service from the lists.
+    pub fn unlist(&mut self, now: Now, id: ServiceId) {
+        let service = self.services.get(id).expect("indexed services exist");
+        service.listed = false;
+        service.persistent = false;
+        self.changes.change(now, id, service);
+        self.listing.queue_name(id, service);
+    }
+
+    /// The next service whose polling clients must be notified.
+    pub fn next_polled(&mut self) -> Option<ServiceId> {
+        self.changes.polled.pop_front()
+    }
+
+    pub fn has_polled(&self) -> bool {
+        !self.changes.polled.is_empty()
+    }
+
+    /// Encodes the changes for other nodes. `None` on a standalone node.
+    pub fn take_changes(&mut self, now: Now) -> Option<(Items, Option<Digests>)> {
+        let shown = self.highest_revision();
+        Some(self.distro.as_mut()?.take_changes(now, &self.services, shown))
+    }
+
+    pub fn take_unsaved(&mut self, env: &Environment) -> Reply {
+        self.unsaved.take_unsaved(&self.services, &env.hasher)
+    }
+
+    pub fn restart_unsaved(&mut self) {
+        self.unsaved.restart(self.publications);
+    }
+
+    /// Notifies home cores and directory cores. True if something has to wait.
+    pub fn drain(
+        &mut self,
+        now: Now,
+        env: &Environment,
+        (replies, requests): (&mut [usize], &mut [usize]),
+        list_readers: &mut ListReaders,
+        out: &mut Vec<Effect>,
+    ) -> bool {
+        let mut blocked = false;
+        for core in 0..self.changes.dirty.len() {
+            blocked |= self.drain_changes(now, env, core, &mut replies[core], out);
+            if self.listing.drain(core, &mut self.services, &mut requests[core], out) {
+                list_readers.changed();
+            }
+            let dirty = !self.changes.dirty[core].is_empty() && env.is_push_enabled();
+            blocked |= replies[core] == 0 && dirty;
+            blocked |= requests[core] == 0 && self.listing.is_pending_for(core);
+        }
+        blocked
+    }
+
+    /// True if a service has to wait before its list is built again.
+    fn drain_changes(
+        &mut self,
+        now: Now,
+        env: &Environment,
+        core: usize,
+        room: &mut usize,
+        out: &mut Vec<Effect>,
+    ) -> bool {
+        let home = Core(core as u16);
+        let mut paced = false;
+        if self.changes.dirty[core].is_empty() || !env.is_push_enabled() {
+            return false;
+        }
+        for _ in 0..CHANGES_PER_TURN_MAX.min(*room).min(self.changes.dirty[core].len()) {
+            let Some(id) = self.changes.dirty[core].pop_front() else { break };
+            self.changes.dirty_count -= 1;
+            let Some(service) = self.services.get(id) else { continue };
+            if !service.interest.contains(home) {
+                service.dirty.remove(home);
+                continue;
+            }
+            let view = service.view_to_push(now.tick_ms, env.showing());
+            let Some(view) = view else {
+                self.changes.dirty[core].push_back(id);
+                self.changes.dirty_count += 1;
+                paced = true;
+                continue;
+            };
+            service.dirty.remove(home);
+            *room -= 1;
+            let core_reply = CoreReply::Changed { service: service.key.clone(), view };
+            out.push(Effect::CoreReply { to: Home(home), core_reply });
+        }
+        paced
+    }
+
+    /// Whether [`Self::drain`] or the journal has work.
+    pub fn pending(&self, env: &Environment) -> bool {
+        (self.changes.dirty_count > 0 && env.is_push_enabled())
+            || self.listing.pending()
+            || self.events.is_due()
+    }
+
+    pub fn tick(&mut self, now: Now) {
+        self.ledger.settle();
+        if let Some(distro) = &mut self.distro {
+            distro.tick(now.tick_ms);
+        }
+    }
+
+    /// Runs the cleaner of empty services. `on_unlisted` is called for each one that it removes.
+    pub fn clean(
+        &mut self,
+        now: Now,
+        env: &Environment,
+        on_unlisted: impl FnMut(ServiceId, &mut Service),
+    ) {
+        self.listing.clean(now, &mut self.services, &env.rules, on_unlisted);
+    }
+
+    /// The counts of this table; the others are 0.
+    pub fn census(&self) -> ServiceCounts {
+        ServiceCounts {
+            services: self.services.len(),
+            publications: self.publications,
+            instances: self.instances,
+            persistent: self.persistent,
+            events: self.events.event_count(),
+            readers_refused: self.events.readers_refused,
+            readers_behind: self.events.readers_behind,
+            ..ServiceCounts::default()
+        }
+    }
+}
