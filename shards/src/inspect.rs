@@ -11,7 +11,7 @@ mod signs;
 use crate::containers::slab::END;
 use crate::home::HomeState;
 use crate::home::conns::connection::Connection;
-use crate::home::push::fuzzy::{Configs, Services};
+use crate::home::fuzzy::{Configs, Services};
 use crate::home::push::module::PushModule;
 use crate::home::push::subscription;
 use crate::home::push::trace::{Event, TraceEvent};

@@ -4,8 +4,6 @@ pub mod call;
 pub mod client_metrics;
 #[cfg(test)]
 pub(crate) mod fixture;
-pub mod listen;
-pub mod notify;
 pub mod open;
 pub mod poll;
 pub mod verify;

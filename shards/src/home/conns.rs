@@ -3,6 +3,9 @@
 
 pub mod ability;
 pub mod connection;
+pub mod liveness;
 pub mod published;
 pub mod setup;
+pub mod storm;
 pub mod table;
+pub mod users;

@@ -3,13 +3,11 @@
 pub mod ack;
 pub mod fan_out;
 pub mod follower;
-pub mod fuzzy;
-pub mod fuzzy_delivery;
 pub mod id;
+pub mod listen;
 pub mod module;
-pub mod patterns;
+pub mod notify;
 pub mod services;
-pub mod storm;
 pub mod subscribe;
 pub mod subscription;
 pub mod trace;

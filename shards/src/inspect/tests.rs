@@ -1,7 +1,7 @@
 use super::*;
 use crate::config::md5::Md5;
-use crate::home::config::notify::Listener;
 use crate::home::fixture::Fixture;
+use crate::home::push::notify::Listener;
 use crate::key::{ConfigName, ConnKey, Core, Map};
 use crate::limits::{INSPECTION_ROWS_MAX, TRACE_RING_EVENTS};
 use crate::message::Message;

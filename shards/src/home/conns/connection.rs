@@ -2,7 +2,7 @@
 
 use crate::containers::slab::END;
 use crate::home::conns::published::Published;
-use crate::home::push::fuzzy_delivery::Fuzzy;
+use crate::home::fuzzy::delivery::Fuzzy;
 use crate::home::push::subscription::List;
 use crate::key::{ConfigKey, ConnKey, ServiceKey};
 use crate::wheel::{NO_TICK, Tick};

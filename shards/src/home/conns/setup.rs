@@ -4,7 +4,7 @@ use crate::containers::slab::END;
 use crate::home::HomeState;
 use crate::home::conns::ability::abilities;
 use crate::home::conns::connection::{Connection, Links, Stage, Waiting};
-use crate::home::push::fuzzy::{Configs, Services};
+use crate::home::fuzzy::{Configs, Services};
 use crate::home::turn::{Phase, Turn};
 use crate::key::ConnKey;
 use crate::limits::CLIENT_IP_BYTES_MAX;

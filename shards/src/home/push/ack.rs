@@ -3,7 +3,7 @@
 
 use crate::home::HomeState;
 use crate::home::conns::connection::Stage as ConnectionStage;
-use crate::home::push::fuzzy::{Configs, Services};
+use crate::home::fuzzy::{Configs, Services};
 use crate::home::push::id;
 use crate::home::push::id::Target;
 use crate::home::push::module::PushModule;

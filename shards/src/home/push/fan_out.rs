@@ -9,7 +9,7 @@
 use crate::containers::slab::END;
 use crate::home::HomeState;
 use crate::home::conns::connection::Stage as ConnectionStage;
-use crate::home::push::fuzzy::{Configs, Services};
+use crate::home::fuzzy::{Configs, Services};
 use crate::home::push::module::PushModule;
 use crate::home::push::subscription::{FanOut, QUEUED, Stage, UNVERIFIED, WRITTEN};
 use crate::home::push::trace::TraceEvent;

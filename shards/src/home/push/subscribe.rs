@@ -2,7 +2,7 @@
 
 use crate::containers::slab::END;
 use crate::home::HomeState;
-use crate::home::push::fuzzy::Services;
+use crate::home::fuzzy::Services;
 use crate::home::push::subscription::Stage;
 use crate::home::push::trace::TraceEvent;
 use crate::home::turn::{Phase, Turn};

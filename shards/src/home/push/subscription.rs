@@ -21,7 +21,7 @@ pub enum Stage {
     InFlight,
     /// The time of a delayed push: a retry, or the first push.
     Delayed,
-    /// Its user lost the permission ([`crate::home::users`]); nothing is pushed.
+    /// Its user lost the permission ([`crate::home::conns::users`]); nothing is pushed.
     Withheld,
 }
 

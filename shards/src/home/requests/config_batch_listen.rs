@@ -6,7 +6,7 @@ use crate::auth::request::config_resource;
 use crate::auth::resource::{Action, Resource};
 use crate::config::md5::Md5;
 use crate::home::HomeState;
-use crate::home::config::notify::Listener;
+use crate::home::push::notify::Listener;
 use crate::home::turn::Turn;
 use crate::key::ConfigKey;
 use crate::{response, validate};

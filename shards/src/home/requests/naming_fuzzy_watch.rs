@@ -4,7 +4,7 @@ use super::{Outcome, UnaryCall, UnaryRequest};
 use crate::auth::request::{text, watched};
 use crate::auth::resource::{Action, Kind, Resource};
 use crate::home::HomeState;
-use crate::home::push::fuzzy::Services;
+use crate::home::fuzzy::Services;
 use crate::home::turn::Turn;
 use crate::limits::FUZZY_PATTERN_BYTES_MAX;
 use crate::message::CoreRequest;

@@ -8,7 +8,7 @@ use crate::config::table::Tables;
 use crate::containers::slab::END;
 use crate::home::HomeState;
 use crate::home::conns::connection::{Connection, Stage as ConnectionStage};
-use crate::home::push::fuzzy::{Configs, FuzzyModule, Services};
+use crate::home::fuzzy::{Configs, FuzzyModule, Services};
 use crate::home::push::module::PushModule;
 use crate::home::push::subscription::Stage;
 use crate::home::turn::Turn;

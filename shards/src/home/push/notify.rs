@@ -15,12 +15,12 @@ use crate::counts::{Counters, Deliveries};
 use crate::durable::state::Change;
 use crate::home::HomeState;
 use crate::home::conns::connection::Connection;
-use crate::home::push::fuzzy::Configs;
+use crate::home::conns::users::ConnectionUsers;
+use crate::home::fuzzy::Configs;
 use crate::home::push::id;
 use crate::home::push::module::PushModule;
 use crate::home::push::subscription::{List, Stage, Subscription, Subscriptions};
 use crate::home::turn::Phase;
-use crate::home::users::ConnectionUsers;
 use crate::key::ConfigKey;
 use crate::limits::{NOTIFICATION_REPEAT_MS, NOTIFICATION_REPEATS_MAX};
 use crate::message::body::Body;
@@ -70,7 +70,7 @@ impl Subscription<Configs> {
 
 const _: () = {
     use crate::containers::slab::Slab;
-    use crate::home::push::fuzzy::Services;
+    use crate::home::fuzzy::Services;
     assert!(Slab::<Subscription<Services>>::ENTRY_BYTES <= 48, "one per client and service");
     assert!(Slab::<Subscription<Configs>>::ENTRY_BYTES <= 64, "one per client and config");
 };

@@ -2,16 +2,19 @@
 //! (`naming.md` 8.3, 8.4, `config.md` 7).
 //!
 //! Matching names are found elsewhere: by the directory core for services, by a scan of the tables
-//! for configs. This module keeps the watchers; `fuzzy_delivery` keeps the messages that each of
+//! for configs. This module keeps the watchers; `delivery` keeps the messages that each of
 //! them has not acknowledged. Services and configs differ in names, message formats and timing,
 //! which [`FuzzyModule`] defines.
+
+pub mod delivery;
+pub mod patterns;
 
 use crate::auth::Kind;
 use crate::home::HomeState;
 use crate::home::conns::connection::Links;
-use crate::home::push::fuzzy_delivery::{Fuzzy, Pace, Payload, Watching};
+use crate::home::fuzzy::delivery::{Fuzzy, Pace, Payload, Watching};
+use crate::home::fuzzy::patterns::Patterns;
 use crate::home::push::id;
-use crate::home::push::patterns::Patterns;
 use crate::home::turn::{Phase, Turn};
 use crate::key::{ConnKey, ServiceKey};
 use crate::limits::{

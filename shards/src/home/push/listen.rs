@@ -7,8 +7,8 @@
 use crate::config::md5::Md5;
 use crate::containers::slab::END;
 use crate::home::HomeState;
-use crate::home::config::notify::Listener;
 use crate::home::config::verify::Unverified;
+use crate::home::push::notify::Listener;
 use crate::home::push::subscription::{List, Stage, UNVERIFIED};
 use crate::key::{ConfigKey, ConfigName, ConnKey};
 use crate::limits::{LISTENERS_PER_CONNECTION_MAX, LISTENERS_PER_CORE_MAX};
@@ -86,7 +86,7 @@ impl HomeState {
     }
 
     /// Resumes the notifications of an unverified listener. The caller reports the current state.
-    pub(super) fn mark_verified(&mut self, index: u32) {
+    pub(crate) fn mark_verified(&mut self, index: u32) {
         if self.listeners.records[index].flags & UNVERIFIED != 0 {
             let latest = self.listeners.topic_of(index).revision;
             let listener = &mut self.listeners.records[index];
@@ -97,7 +97,7 @@ impl HomeState {
     }
 
     /// A round has verified a listener: sends its withheld notification, if it still needs one.
-    pub(super) fn release_listener(&mut self, index: u32) {
+    pub(crate) fn release_listener(&mut self, index: u32) {
         if self.listeners.records.get(index).is_none_or(|it| it.flags & UNVERIFIED == 0) {
             return;
         }

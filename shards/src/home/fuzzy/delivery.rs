@@ -43,7 +43,7 @@ pub struct Fuzzy<N> {
     /// scope any more, so only the deletions of these are sent.
     pub(crate) disclosed: BTreeSet<N>,
     pub(super) timer: Tick,
-    /// It is in the queue of [`Patterns`](crate::home::push::patterns::Patterns).
+    /// It is in the queue of [`Patterns`](crate::home::fuzzy::patterns::Patterns).
     pub(super) queued: bool,
 }
 
