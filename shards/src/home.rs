@@ -14,6 +14,8 @@ mod api;
 pub mod call;
 pub mod config;
 pub mod conns;
+pub mod context;
+pub mod env;
 #[cfg(test)]
 pub(crate) mod fixture;
 pub mod fuzzy;
@@ -24,78 +26,51 @@ pub mod requests;
 pub mod turn;
 
 use crate::budget::usage::Ledger;
-use crate::config::table::Tables;
 use crate::containers::intern::Interner;
 use crate::counts::Counters;
+use crate::durable::state::Change;
+use crate::home::config::ConfigListeners;
 use crate::home::config::client_metrics::ClientQueries;
-use crate::home::config::poll::Polls;
-use crate::home::config::verify::Verifier;
-use crate::home::config::watch::Scan;
+use crate::home::config::watch::Scans;
+use crate::home::conns::connection::Stage as ConnectionStage;
 use crate::home::conns::storm::SetupRate;
-use crate::home::conns::table::Table;
-use crate::home::conns::users::ConnectionUsers;
-use crate::home::fuzzy::patterns::Patterns;
-use crate::home::fuzzy::{Configs, Services};
+use crate::home::conns::{Close, Connections};
+use crate::home::context::Context;
+use crate::home::env::Env;
+use crate::home::fuzzy::{Configs, FuzzyWatches, Services};
 use crate::home::lanes::Lanes;
 use crate::home::latency::PushLatency;
 use crate::home::push::follower::Followers;
-use crate::home::push::subscription::Subscriptions;
+use crate::home::push::id::Target;
 use crate::home::push::trace::Trace;
+use crate::home::push::{Subscriptions, id};
 use crate::home::turn::{Phase, Turn};
-use crate::key::{ConfigKey, Core, Home, Map, ServiceKey};
+use crate::key::{ConnKey, Core, Home, Map};
 use crate::limits::{LATE_PER_TURN_MAX, LOOKS_PER_TURN_MAX, LaneLimits};
-use crate::message::answer::Answer;
-use crate::message::body::Body;
-use crate::message::effect::Effect;
-use crate::message::profile::Profile;
+use crate::message::config::ClientQuery;
+use crate::message::effect::{CloseReason, Effect};
 use crate::message::waiter::Waiter;
 use crate::message::{CoreReply, Message};
+use crate::naming::fuzzy::NameChange;
 use crate::naming::host::Ids;
-use crate::naming::view::Filter;
 use crate::settings::{PlantedBug, Settings};
 use crate::wheel::{Tick, Timer, Wheel};
 use ahash::RandomState;
-use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// The state of the home side of one core.
+/// The state of the home side of one core. It routes messages, requests and timers to its
+/// components, and runs the steps that involve several of them, such as closing a connection.
 pub struct HomeState {
-    pub(crate) home: Home,
-    pub(crate) map: Map,
-    pub(crate) settings: Settings,
-    pub(crate) hasher: RandomState,
-    pub(crate) phase: Phase,
-    pub(crate) table: Table,
-    pub(crate) profiles: Interner<Profile>,
+    pub(crate) cx: Context,
     pub(crate) subscriptions: Subscriptions<Services>,
-    /// Filters of the subscriptions.
-    pub(crate) filters: Interner<Filter>,
-    /// Bytes of this turn's pushes that were built for a single subscriber.
-    pub(crate) copied_bytes: usize,
-    pub(crate) followers: Followers,
-    pub(crate) patterns: Patterns<ServiceKey>,
-    /// Read by every core, written by the Raft core.
-    pub(crate) config_tables: Arc<Tables>,
-    pub(crate) listeners: Subscriptions<Configs>,
-    pub(crate) polls: Polls,
-    pub(crate) verifier: Verifier,
-    pub(crate) storm: SetupRate,
-    pub(crate) client_queries: ClientQueries,
-    pub(crate) config_patterns: Patterns<ConfigKey>,
-    pub(crate) connection_users: ConnectionUsers,
-    /// Scans of the config tables in progress. Each processes a slice in its turn.
-    pub(crate) scans: VecDeque<Scan>,
-    pub(crate) wheel: Wheel,
-    pub(crate) lanes: Lanes,
-    pub(crate) ids: Ids,
-    pub(crate) counters: Counters,
-    pub(crate) latency: PushLatency,
-    /// Recent pushes and their outcomes, for inspection queries.
-    pub(crate) trace: Trace,
-    /// While the server is stopping: the first slot whose connection was not yet notified.
-    pub(crate) reset_from: u32,
-    /// Running time in ms until which a disconnect is attributed to a stall of this process.
-    pub(crate) stall_window_until_ms: u64,
+    followers: Followers,
+    pub(crate) listeners: ConfigListeners,
+    pub(crate) service_watches: FuzzyWatches<Services>,
+    pub(crate) config_watches: FuzzyWatches<Configs>,
+    scans: Scans,
+    client_queries: ClientQueries,
+    ids: Ids,
+    pub(crate) hasher: RandomState,
 }
 
 impl HomeState {
@@ -104,35 +79,27 @@ impl HomeState {
         let limits = settings.lanes.unwrap_or(limits);
         let storm = SetupRate::new(settings.storm_arrivals);
         let overtakes = settings.has_bug(PlantedBug::WaitingIsOvertaken);
-        Self {
+        let env = Env {
             home: Home(core),
             map,
             settings,
             phase: Phase::Starting,
-            table: Table::new(Home(core)),
-            profiles: Interner::new(hasher.clone()),
-            subscriptions: Subscriptions::new(hasher.clone()),
-            filters: Interner::new(hasher.clone()),
-            followers: Followers::new(hasher.clone()),
-            patterns: Patterns::new(hasher.clone()),
             config_tables: Arc::default(),
-            listeners: Subscriptions::new(hasher.clone()),
-            polls: Polls::new(hasher.clone()),
-            verifier: Verifier::default(),
-            storm,
-            client_queries: ClientQueries::default(),
-            config_patterns: Patterns::new(hasher.clone()),
-            connection_users: ConnectionUsers::new(hasher.clone()),
-            scans: VecDeque::new(),
             wheel: Wheel::default(),
             lanes: Lanes::new(core, map, limits).overtaking(overtakes),
-            ids: Ids::new(core),
-            copied_bytes: 0,
             counters: Counters::default(),
-            latency: PushLatency::default(),
-            trace: Trace::default(),
-            reset_from: 0,
-            stall_window_until_ms: 0,
+        };
+        let conns = Connections::new(Home(core), storm, hasher.clone());
+        Self {
+            cx: Context { conns, env, latency: PushLatency::default(), trace: Trace::default() },
+            subscriptions: Subscriptions::new(hasher.clone(), Interner::new(hasher.clone())),
+            followers: Followers::new(hasher.clone()),
+            listeners: ConfigListeners::new(hasher.clone()),
+            service_watches: FuzzyWatches::new(hasher.clone()),
+            config_watches: FuzzyWatches::new(hasher.clone()),
+            scans: Scans::default(),
+            client_queries: ClientQueries::default(),
+            ids: Ids::new(core),
             hasher,
         }
     }
@@ -142,50 +109,50 @@ impl HomeState {
     pub fn handle(&mut self, message: Message<'_>, turn: &mut Turn<'_>) {
         match message {
             Message::Started => {
-                if self.phase == Phase::Starting {
-                    self.phase = Phase::Serving;
-                    self.storm.node_started(turn.lived_ms);
+                if self.cx.env.phase == Phase::Starting {
+                    self.cx.env.phase = Phase::Serving;
+                    self.cx.conns.node_started(turn.lived_ms);
                 }
             }
             Message::Stopping => {
                 self.stop();
-                self.polls.answer_all(&self.config_tables, turn);
-                self.send_deferred_responses(turn);
+                self.listeners.answer_waiting(&mut self.cx, turn);
             }
-            Message::Connected { conn, peer, id_ms } => self.connected(conn, peer, id_ms, turn),
-            Message::Aborted { conn } => self.end_lock_session(conn, false, turn),
+            Message::Connected { conn, peer, id_ms } => {
+                self.cx.conns.connected(&mut self.cx.env, conn, peer, id_ms, turn)
+            }
+            Message::Aborted { conn } => {
+                self.cx.conns.end_lock_session(&mut self.cx.env, conn, false, turn)
+            }
             Message::Disconnected { conn } => self.disconnected(conn, turn),
             Message::Setup { conn, client_ip, setup } => {
-                self.set_up(conn, client_ip, &setup, turn);
+                let result = self.cx.conns.set_up(&mut self.cx.env, conn, client_ip, &setup, turn);
+                self.close_on_error(result, turn);
             }
             Message::Call { conn, stream, app: _, tag, author, request } => {
                 self.call(Waiter { conn, stream }, tag, author.as_deref(), request, turn);
             }
             Message::Denied { conn, stream, kind, denial } => {
-                self.denied(Waiter { conn, stream }, kind, denial, turn);
+                self.cx.conns.denied(&mut self.cx.env, Waiter { conn, stream }, kind, denial, turn);
             }
-            Message::Known { conn, user } => {
-                if let Some(connection) = self.table.get_mut(conn) {
-                    self.connection_users.set(connection, user);
-                }
-            }
-            Message::Publisher { conn, user } => {
-                if let Some(connection) = self.table.get_mut(conn) {
-                    self.connection_users.set_if_absent(connection, user);
-                }
-            }
-            Message::WithoutSetup { conn } => self.without_setup(conn),
+            Message::Known { conn, user } => self.cx.conns.set_user(conn, user),
+            Message::Publisher { conn, user } => self.cx.conns.set_user_if_absent(conn, user),
+            Message::WithoutSetup { conn } => self.cx.conns.without_setup(conn),
             Message::ServerCheck { conn, stream } => {
-                self.server_check(Waiter { conn, stream }, turn);
+                self.cx.conns.server_check(&mut self.cx.env, Waiter { conn, stream }, turn);
             }
             Message::Ack { conn, request_id, accepted } => {
                 self.acknowledged(conn, request_id, accepted, turn);
             }
             Message::Metrics { conn, request_id, json } => {
                 self.acknowledged(conn, request_id, true, turn);
-                self.metrics_told(conn, request_id, json, turn);
+                self.client_queries.metrics_told(&mut self.cx, conn, request_id, json, turn);
             }
-            Message::Congested { conn, congested } => self.congestion(conn, congested, turn),
+            Message::Congested { conn, congested } => {
+                if self.cx.conns.congestion(&mut self.cx.env, conn, congested, turn) {
+                    self.resume(conn.slot, turn.lived_ms);
+                }
+            }
             Message::CoreReply { from, core_reply } => self.told(from, core_reply, turn),
             Message::Open { ticket, call } => self.open(ticket, call, turn),
             Message::CoreRequest { .. }
@@ -203,50 +170,57 @@ impl HomeState {
     /// Handles a response or change from an owner or directory core, which may be this core.
     pub fn told(&mut self, from: Core, core_reply: CoreReply, turn: &mut Turn<'_>) {
         if core_reply.is_answer() {
-            self.lanes.answered(from);
+            self.cx.env.lanes.answered(from);
         }
         match core_reply {
-            CoreReply::Answer { waiter, body } => self.answer(waiter, body, turn),
+            CoreReply::Answer { waiter, body } => self.cx.conns.answer(waiter, body, turn),
             CoreReply::Queried { waiter, service, revision, body } => {
-                self.answer(waiter, body, turn);
-                self.has_seen(waiter.conn, &service, revision);
+                self.cx.conns.answer(waiter, body, turn);
+                self.subscriptions.has_seen(&mut self.cx, waiter.conn, &service, revision);
             }
             CoreReply::Rejected { waiter, kind, rejection, unpublished } => {
-                if let (Some(service), Some(links)) = (unpublished, self.links(waiter)) {
+                if let (Some(service), Some(links)) = (unpublished, self.cx.conns.links(waiter)) {
                     links.published.retract(&service);
                 }
-                self.refuse(waiter, kind, &rejection.into(), turn);
+                self.cx.conns.refuse(&mut self.cx.env, waiter, kind, &rejection.into(), turn);
             }
             CoreReply::Opened { waiter, answer } => self.opened(waiter, answer, turn),
-            CoreReply::LockNotice { waiter, reply } => self.lock_replied(waiter, reply, turn),
+            CoreReply::LockNotice { waiter, reply } => {
+                self.cx.conns.lock_replied(waiter, reply, turn)
+            }
             CoreReply::Confirmed => {}
             CoreReply::Subscribed { waiter, service, view, .. }
                 if waiter.conn.ticket().is_some() =>
             {
-                self.followers.notify(&service, &view, &mut self.wheel, turn);
+                self.followers.notify(&service, &view, &mut self.cx.env.wheel, turn);
             }
             CoreReply::Subscribed { waiter, service, filter, view } => {
-                self.subscribed(waiter, &service, *filter, view, turn);
+                self.subscriptions.subscribed(&mut self.cx, waiter, &service, *filter, view, turn);
             }
             CoreReply::Changed { service, view } => {
-                self.followers.notify(&service, &view, &mut self.wheel, turn);
-                self.changed(&service, view, turn);
+                self.followers.notify(&service, &view, &mut self.cx.env.wheel, turn);
+                self.subscriptions.changed(&mut self.cx, &service, view, turn);
             }
             CoreReply::Watched { waiter, watch, body, differences } => {
-                self.answer(waiter, body, turn);
-                self.watched::<Services>(waiter.conn, &watch, differences, turn);
+                self.cx.conns.answer(waiter, body, turn);
+                let result = self.service_watches.watched(
+                    &mut self.cx,
+                    waiter.conn,
+                    &watch,
+                    differences,
+                    turn,
+                );
+                self.close_on_error(result, turn);
             }
             CoreReply::NameChanged { service, change } => {
-                self.name_changed::<Services>(service, change);
+                self.service_watches.name_changed(&mut self.cx, service, change);
             }
             CoreReply::Proposed { waiter, purpose, outcome } => {
-                self.proposed(waiter, purpose, &outcome, turn);
+                self.cx.conns.proposed(&mut self.cx.env, waiter, purpose, &outcome, turn);
             }
             CoreReply::ConfigsChanged { changes } => {
                 self.rights_changed();
-                for change in changes.iter().filter(|change| change.told) {
-                    self.polls.receipts.begin(&change.key, turn);
-                }
+                self.listeners.begin_receipts(&changes, turn);
                 self.configs_changed(&changes);
             }
             CoreReply::ServicesChanged => unreachable!("handled by `Shard`"),
@@ -255,18 +229,30 @@ impl HomeState {
 
     /// Call once a turn. Sends requests that waited for room, and at most `pushes` pushes.
     pub fn drain(&mut self, pushes: usize, turn: &mut Turn<'_>) {
-        self.lanes.flush(turn);
-        if self.phase == Phase::Stopping {
-            self.reset_some(pushes, turn);
+        self.cx.env.lanes.flush(turn);
+        if self.cx.env.phase == Phase::Stopping {
+            let mut left = pushes;
+            while let Err(close) = self.cx.conns.reset_some(&mut self.cx.env, &mut left, turn) {
+                self.close(close, turn);
+            }
         } else {
-            self.close_revoked(turn);
-            self.scan_some(turn);
-            self.verify_some(turn);
-            // Each module gets half, so that neither delays the pushes of the other for long.
-            let share = if self.naming_has_work() { pushes.div_ceil(2) } else { pushes };
-            let notified = self.push_some::<Configs>(share, turn);
-            self.push_some::<Services>(pushes - notified, turn);
-            self.polls.answer_changed(&self.config_tables, turn);
+            for conn in self.cx.conns.next_revoked(&mut self.cx.env) {
+                self.close(Close(conn, CloseReason::Revoked), turn);
+            }
+            let result = self.scans.scan_some(
+                &mut self.cx,
+                &mut self.config_watches,
+                &mut self.listeners,
+                turn,
+            );
+            self.close_on_error(result, turn);
+            let mut left = LOOKS_PER_TURN_MAX;
+            while let Some(slot) = self.listeners.verify_some(&mut self.cx, &mut left, turn) {
+                let result = self.config_watches.release_deletions(&mut self.cx, slot, turn);
+                self.close_on_error(result, turn);
+            }
+            self.push_some(pushes, turn);
+            self.listeners.answer_polls(&mut self.cx, turn);
         }
     }
 
@@ -274,7 +260,7 @@ impl HomeState {
     pub fn tick(&mut self, turn: &mut Turn<'_>) {
         let begin = turn.effects.list.len();
         for _ in 0..LOOKS_PER_TURN_MAX {
-            let Some((timer, tick)) = self.wheel.next_due(turn.lived_ms) else { return };
+            let Some((timer, tick)) = self.cx.env.wheel.next_due(turn.lived_ms) else { return };
             self.look_at(timer, tick, turn);
             if turn.effects.list.len() - begin >= LATE_PER_TURN_MAX {
                 return;
@@ -284,29 +270,44 @@ impl HomeState {
 
     /// The accounts of this core's watches.
     pub(crate) fn ledgers(&mut self) -> [&mut Ledger; 3] {
-        [&mut self.subscriptions.ledger, &mut self.listeners.ledger, &mut self.polls.ledger]
+        let [listeners, polls] = self.listeners.ledgers();
+        [self.subscriptions.ledger(), listeners, polls]
     }
 
     /// Whether timers are due that [`HomeState::tick`] left for the next call.
     pub fn is_late(&self, lived_ms: u64) -> bool {
-        self.wheel.is_due(lived_ms)
+        self.cx.env.wheel.is_due(lived_ms)
     }
 
     fn look_at(&mut self, timer: Timer, tick: Tick, turn: &mut Turn<'_>) {
+        let cx = &mut self.cx;
         match timer {
-            Timer::Connection(slot) => self.connection_due(slot, tick, turn),
-            Timer::Rejected(slot) => self.rejected_due(slot, turn),
-            Timer::Subscription(index) => self.subscription_due::<Services>(index, tick, turn),
-            Timer::Service(index) => self.service_due(index, tick),
-            Timer::Fuzzy(slot) => self.fuzzy_due::<Services>(slot, tick),
-            Timer::Listener(index) => self.subscription_due::<Configs>(index, tick, turn),
-            Timer::Poll(index) => {
-                self.polls.due(index, tick, &mut self.wheel, &self.config_tables, turn)
+            Timer::Connection(slot) => {
+                let result = cx.conns.connection_due(&mut cx.env, slot, tick, turn);
+                self.close_on_error(result, turn);
             }
-            Timer::Verification(round) => self.round_due(round),
-            Timer::Followed(index) => self.follower_due(index, tick, turn),
-            Timer::ConfigFuzzy(slot) => self.fuzzy_due::<Configs>(slot, tick),
-            Timer::ClientQueries => self.client_queries_due(turn),
+            Timer::Rejected(slot) => {
+                let result = cx.conns.rejected_due(slot);
+                self.close_on_error(result, turn);
+            }
+            Timer::Subscription(index) => {
+                let result = self.subscriptions.subscription_due(cx, index, tick, turn);
+                self.close_on_error(result, turn);
+            }
+            Timer::Service(index) => self.subscriptions.service_due(cx, index, tick),
+            Timer::Fuzzy(slot) => self.service_watches.fuzzy_due(cx, slot, tick),
+            Timer::Listener(index) => {
+                let result =
+                    self.listeners.notifications_mut().subscription_due(cx, index, tick, turn);
+                self.close_on_error(result, turn);
+            }
+            Timer::Poll(index) => self.listeners.poll_due(cx, index, tick, turn),
+            Timer::Verification(round) => self.listeners.round_due(cx, round),
+            Timer::Followed(index) => {
+                self.followers.follower_due(cx, index, tick, &self.subscriptions, turn)
+            }
+            Timer::ConfigFuzzy(slot) => self.config_watches.fuzzy_due(cx, slot, tick),
+            Timer::ClientQueries => self.client_queries.client_queries_due(cx, turn),
             Timer::Heartbeat(_) | Timer::Poller(_) | Timer::Check(_) => {
                 debug_assert!(false, "a timer of the owner side's wheel");
             }
@@ -315,40 +316,191 @@ impl HomeState {
 
     /// Whether [`HomeState::drain`] has something to do now.
     pub fn has_work(&self) -> bool {
-        match self.phase {
-            Phase::Stopping => self.reset_from < self.table.slots(),
+        match self.cx.env.phase {
+            Phase::Stopping => self.cx.conns.has_resets(),
             _ => {
-                let configs = self.listeners.has_work() || self.config_patterns.has_work();
-                let polls = self.polls.has_work() || self.verifier.has_work();
-                let scans = !self.scans.is_empty() || self.connection_users.is_sweeping();
-                configs || polls || scans || self.naming_has_work()
+                let configs = self.listeners.has_work() || self.config_watches.has_work();
+                let scans = !self.scans.is_empty() || self.cx.conns.is_sweeping();
+                configs || scans || self.naming_has_work()
             }
         }
     }
 
-    fn naming_has_work(&self) -> bool {
-        self.subscriptions.has_work() || self.patterns.has_work()
-    }
-
-    /// Sends the response to a call, unless its connection is gone.
-    pub(crate) fn answer(&mut self, waiter: Waiter, body: Body, turn: &mut Turn<'_>) {
-        self.answer_late(waiter, body, 0, turn);
-    }
-
-    /// Like [`HomeState::answer`], after `delay_ms`.
-    pub(crate) fn answer_late(
+    /// Queries the config clients at an address for their metrics.
+    pub(crate) fn query_clients(
         &mut self,
-        Waiter { conn, stream }: Waiter,
-        body: Body,
-        delay_ms: u32,
+        from: Core,
+        waiter: Waiter,
+        query: &ClientQuery,
         turn: &mut Turn<'_>,
     ) {
-        if let Some(ticket) = conn.ticket() {
-            return turn.answer(ticket, Answer::Body(body));
+        self.client_queries.query_clients(&mut self.cx, from, waiter, query, turn);
+    }
+
+    fn naming_has_work(&self) -> bool {
+        self.subscriptions.has_work() || self.service_watches.has_work()
+    }
+
+    /// The server stops: from now on nothing is pushed, and closed connections change no list. All
+    /// clients are told to connect elsewhere.
+    pub(crate) fn stop(&mut self) {
+        self.cx.env.phase = Phase::Stopping;
+        self.cx.conns.restart_resets();
+        self.subscriptions.stop();
+        self.service_watches.stop();
+        self.listeners.notifications_mut().stop();
+        self.config_watches.stop();
+        self.scans.clear();
+    }
+
+    /// The transport is closed. Everything the connection holds is withdrawn, unless the server is
+    /// stopping: then the server caused the disconnect, and service lists must not change.
+    pub(crate) fn disconnected(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
+        self.cx.conns.transport_closed(&mut self.cx.env, conn, turn);
+        self.release(conn, turn);
+        self.cx.conns.remove(conn);
+    }
+
+    /// Closes a connection from this side. Everything it holds is withdrawn at once.
+    pub(crate) fn close(&mut self, Close(conn, reason): Close, turn: &mut Turn<'_>) {
+        if !self.cx.conns.begin_close(&mut self.cx.env, conn, reason, turn) {
+            return;
         }
-        if let Some(connection) = self.table.get(conn) {
-            let body = crate::response::naming::adapt(body, connection.quirks);
-            turn.effects.push(Effect::Reply { conn, stream, body, delay_ms });
+        self.release(conn, turn);
+        turn.effects.push(Effect::Close { conn, reason });
+    }
+
+    /// Withdraws everything the connection publishes and subscribes to; the instances of a
+    /// redirected client are retained instead. Its record stays, as `Closing`.
+    fn release(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
+        let Some((links, is_redirected)) = self.cx.conns.detach(&mut self.cx.env, conn, turn)
+        else {
+            return;
+        };
+        self.subscriptions.unfollow_all(&mut self.cx, conn, &self.followers, turn);
+        let Some(links) = links else { return };
+        self.listeners.notifications_mut().unlisten_all(links.listeners);
+        if let Some(fuzzy) = links.config_fuzzy {
+            self.config_watches.leave_patterns(&mut self.cx, conn, *fuzzy, turn);
+        }
+        self.cx.conns.withdraw_all(&mut self.cx.env, conn, links.published, is_redirected, turn);
+        if let Some(fuzzy) = links.fuzzy {
+            self.service_watches.leave_patterns(&mut self.cx, conn, *fuzzy, turn);
+        }
+    }
+
+    /// Users, roles or permissions may have changed. If so, checks all withheld entries again.
+    pub(crate) fn rights_changed(&mut self) {
+        if !self.cx.conns.observe_permissions(&mut self.cx.env) {
+            return;
+        }
+        self.subscriptions.look_at_withheld();
+        self.listeners.notifications_mut().look_at_withheld();
+    }
+
+    /// Sends at most `pushes` pushes, of which large topics get half at most.
+    fn push_some(&mut self, pushes: usize, turn: &mut Turn<'_>) {
+        // Each module gets half, so that neither delays the pushes of the other for long.
+        let share = if self.naming_has_work() { pushes.div_ceil(2) } else { pushes };
+        let others_wait = self.config_watches.has_work();
+        let mut budget =
+            self.listeners.notifications_mut().push_first(&mut self.cx, share, others_wait, turn);
+        while let Err(close) = self.config_watches.fuzzy_some(&mut self.cx, &mut budget.left, turn)
+        {
+            self.close(close, turn);
+        }
+        let left = pushes - share
+            + self.listeners.notifications_mut().push_topics(&mut self.cx, budget, turn);
+        let others_wait = self.service_watches.has_work();
+        let mut budget = self.subscriptions.push_first(&mut self.cx, left, others_wait, turn);
+        while let Err(close) = self.service_watches.fuzzy_some(&mut self.cx, &mut budget.left, turn)
+        {
+            self.close(close, turn);
+        }
+        self.subscriptions.push_topics(&mut self.cx, budget, turn);
+    }
+
+    /// Upper estimate of the pushes that wait to be sent. Stops counting above `enough`.
+    pub(crate) fn pushes_waiting(&self, enough: usize) -> usize {
+        let services = self.subscriptions.waiting_of(enough);
+        if services > enough {
+            services
+        } else {
+            services + self.listeners.notifications().waiting_of(enough)
+        }
+    }
+
+    /// A connection is no longer congested: its output was written. Queues everything it missed.
+    pub(crate) fn resume(&mut self, slot: u32, now_ms: u64) {
+        self.subscriptions.resume_subscriptions(&mut self.cx, slot, now_ms);
+        self.listeners.notifications_mut().resume_subscriptions(&mut self.cx, slot, now_ms);
+        self.service_watches.resume_fuzzy(&mut self.cx, slot);
+        self.config_watches.resume_fuzzy(&mut self.cx, slot);
+    }
+
+    /// Configs changed; the tables already contain the new state.
+    pub(crate) fn configs_changed(&mut self, changes: &[Change]) {
+        if self.cx.env.phase == Phase::Stopping {
+            return;
+        }
+        for change in changes {
+            if change.told {
+                self.listeners.notify_change(&mut self.cx, &change.key);
+            }
+            if let Some(presence) = change.presence {
+                if presence == NameChange::Added {
+                    self.scans.scans_find(&change.key);
+                }
+                self.config_watches.name_changed(&mut self.cx, change.key.clone(), presence);
+            }
+        }
+    }
+
+    /// Handles any response on the stream. It proves that the client is alive. If it belongs to no
+    /// unacknowledged push it has no other effect.
+    pub(crate) fn acknowledged(
+        &mut self,
+        conn: ConnKey,
+        request_id: u64,
+        accepted: bool,
+        turn: &mut Turn<'_>,
+    ) {
+        let Some(connection) = self.cx.conns.get_mut(conn) else { return };
+        if connection.stage != ConnectionStage::Registered {
+            return;
+        }
+        let (number, target) = id::parse(request_id);
+        let cx = &mut self.cx;
+        let result = match target {
+            Target::Connection => {
+                let result =
+                    cx.conns.connection_acknowledged(&mut cx.env, conn, number, accepted, turn);
+                if matches!(result, Ok(false)) {
+                    // Request numbers are unique on a connection, so at most one of the modules
+                    // knows this one.
+                    self.service_watches.fuzzy_acknowledged(cx, conn, number, accepted, turn);
+                    self.config_watches.fuzzy_acknowledged(cx, conn, number, accepted, turn);
+                }
+                result.map(drop)
+            }
+            Target::Listener(index) => {
+                let listeners = self.listeners.notifications_mut();
+                listeners.push_acknowledged(cx, conn, index, number, accepted, turn)
+            }
+            Target::Subscription(index) => {
+                self.subscriptions.push_acknowledged(cx, conn, index, number, accepted, turn)
+            }
+        };
+        self.close_on_error(result, turn);
+        if let Some(connection) = self.cx.conns.get_mut(conn) {
+            connection.active(turn.lived_ms);
+        }
+    }
+
+    /// Closes the connection that a component has given up, if there is one.
+    fn close_on_error(&mut self, result: Result<(), Close>, turn: &mut Turn<'_>) {
+        if let Err(close) = result {
+            self.close(close, turn);
         }
     }
 }

@@ -8,13 +8,12 @@
 pub mod clients;
 mod signs;
 
-use crate::containers::slab::END;
 use crate::home::HomeState;
 use crate::home::conns::connection::Connection;
 use crate::home::fuzzy::{Configs, Services};
 use crate::home::push::module::PushModule;
-use crate::home::push::subscription;
 use crate::home::push::trace::{Event, TraceEvent};
+use crate::home::push::{Subscriptions, subscription};
 use crate::key::{ConfigKey, ServiceKey};
 use crate::limits::{INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX, PUSHES_SHOWN_MAX};
 use crate::message::call::Case;
@@ -36,11 +35,11 @@ impl HomeState {
         wanted: &Wanted,
     ) -> InspectionReply {
         let mut rows = Vec::new();
-        let end = self.table.slots();
+        let end = self.cx.conns.table().slots();
         let last = from.saturating_add(INSPECTION_VISITS_MAX as u32).min(end);
         let mut slot = from;
         while slot < last && rows.len() < wanted.rows() {
-            let connection = self.table.at(slot);
+            let connection = self.cx.conns.at(slot);
             if let Some(connection) = connection.filter(|of| of.congested || !wanted.congested) {
                 let row = self.client_row(connection, lived_ms);
                 rows.extend(is_wanted(&row, wanted).then_some(row));
@@ -51,7 +50,7 @@ impl HomeState {
     }
 
     fn client_row(&self, connection: &Connection, lived_ms: u64) -> ClientRow {
-        let profile = self.profile_of(connection);
+        let profile = self.cx.conns.profile_of(connection);
         let text = |part: fn(&Profile) -> &Box<str>| {
             profile.map(|profile| part(profile).clone()).unwrap_or_default()
         };
@@ -71,24 +70,20 @@ impl HomeState {
         }
     }
 
-    /// The client's setup, if it has sent one.
-    pub(crate) fn profile_of(&self, connection: &Connection) -> Option<&Profile> {
-        (connection.profile != END).then(|| self.profiles.get(connection.profile))
-    }
-
     pub(crate) fn count_subscribers(&self, services: &[ServiceKey]) -> InspectionReply {
         let count = |key| {
             let service = self.subscriptions.topic(key)?;
-            Some(self.subscriptions.topics[service].subscribers.len() as u32)
+            Some(self.subscriptions.topics()[service].subscribers.len() as u32)
         };
         InspectionReply::Numbers(services.iter().map(|key| count(key).unwrap_or(0)).collect())
     }
 
     pub(crate) fn count_listeners(&self, configs: &[ConfigKey]) -> InspectionReply {
         let count = |key| {
-            let config = self.listeners.topic(key);
-            let listeners = config.map(|config| self.listeners.topics[config].subscribers.len());
-            (listeners.unwrap_or(0) + self.polls.count_of(key)) as u32
+            let config = self.listeners.notifications().topic(key);
+            let listeners = config
+                .map(|config| self.listeners.notifications().topics()[config].subscribers.len());
+            (listeners.unwrap_or(0) + self.listeners.polls().count_of(key)) as u32
         };
         InspectionReply::Numbers(configs.iter().map(count).collect())
     }
@@ -99,20 +94,20 @@ impl HomeState {
             Topic::Service(key) => self.hasher.hash_one(key),
             Topic::Config(key) => self.hasher.hash_one(key),
         };
-        let pushes = PushTraces::of(self.trace.events(hash));
+        let pushes = PushTraces::of(self.cx.trace.events(hash));
         let mut told =
-            TopicTrace { overwritten: self.trace.overwritten(hash), ..TopicTrace::default() };
+            TopicTrace { overwritten: self.cx.trace.overwritten(hash), ..TopicTrace::default() };
         let everybody: &[u32] = match topic {
             Topic::Service(key) => match self.subscriptions.topic(key) {
                 Some(service) => {
-                    let service = &self.subscriptions.topics[service];
+                    let service = &self.subscriptions.topics()[service];
                     told.revision = service.revision;
                     &service.subscribers
                 }
                 None => &[],
             },
-            Topic::Config(key) => match self.listeners.topic(key) {
-                Some(config) => &self.listeners.topics[config].subscribers,
+            Topic::Config(key) => match self.listeners.notifications().topic(key) {
+                Some(config) => &self.listeners.notifications().topics()[config].subscribers,
                 None => &[],
             },
         };
@@ -120,24 +115,30 @@ impl HomeState {
         let end = (start + INSPECTION_ROWS_MAX).min(everybody.len());
         for index in &everybody[start..end] {
             told.subscribers.extend(match topic {
-                Topic::Service(_) => self.subscriber::<Services>(*index, clock, &pushes),
+                Topic::Service(_) => {
+                    self.subscriber::<Services>(&self.subscriptions, *index, clock, &pushes)
+                }
                 Topic::Config(key) => self.listener(key, *index, clock, &pushes),
             });
         }
         told.next = (end < everybody.len()).then_some(end as u32);
         if from == 0 {
             if let Topic::Config(key) = topic {
-                told.polls = self.polls.count_of(key);
+                told.polls = self.listeners.polls().count_of(key);
             }
             told.gone = pushes.gone(|slot, id_ms| {
-                self.table.at(slot).is_some_and(|connection| connection.id_ms == id_ms)
+                self.cx.conns.at(slot).is_some_and(|connection| connection.id_ms == id_ms)
             });
         }
         InspectionReply::SubscriberTrace(Box::new(told))
     }
 
     pub(crate) fn look_at_poll_receipts(&self, key: &ConfigKey, lived_ms: u64) -> InspectionReply {
-        InspectionReply::PollReceipts(self.polls.receipts_of(key, &self.config_tables, lived_ms))
+        InspectionReply::PollReceipts(self.listeners.polls().receipts_of(
+            key,
+            &self.cx.env.config_tables,
+            lived_ms,
+        ))
     }
 
     fn listener(
@@ -147,22 +148,24 @@ impl HomeState {
         clock: Clock,
         pushes: &PushTraces,
     ) -> Option<SubscriberTrace> {
-        let record = &self.listeners.records[index];
-        let client = self.listener_labels(self.table.at(record.conn)?);
-        let entry = self.config_tables.get(key.name());
+        let record = &self.listeners.notifications().records()[index];
+        let client = self.cx.conns.listener_labels(self.cx.conns.at(record.conn)?);
+        let entry = self.cx.env.config_tables.get(key.name());
         let served = entry.and_then(|entry| Some(entry.seen_by(client.labels())?.md5));
-        let trace = self.subscriber::<Configs>(index, clock, pushes)?;
+        let trace =
+            self.subscriber::<Configs>(self.listeners.notifications(), index, clock, pushes)?;
         Some(SubscriberTrace { has: record.client.md5, served, ..trace })
     }
 
     fn subscriber<M: PushModule>(
         &self,
+        subscriptions: &Subscriptions<M>,
         index: u32,
         clock: Clock,
         pushes: &PushTraces,
     ) -> Option<SubscriberTrace> {
-        let record = &M::subscriptions(self).records[index];
-        let connection = self.table.at(record.conn)?;
+        let record = &subscriptions.records()[index];
+        let connection = self.cx.conns.at(record.conn)?;
         let due_ms = clock.unix_of(record.deadline);
         let stage = match record.stage {
             subscription::Stage::Asked => Stage::Asked,
@@ -180,7 +183,7 @@ impl HomeState {
     }
 
     fn told_of(&self, connection: &Connection, slot: u32, pushes: &PushTraces) -> SubscriberTrace {
-        let profile = self.profile_of(connection);
+        let profile = self.cx.conns.profile_of(connection);
         SubscriberTrace {
             id: connection.id(),
             ip: connection.client_ip_text(),

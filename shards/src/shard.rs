@@ -99,7 +99,7 @@ impl Shard {
         for ledger in self.home.ledgers() {
             *ledger = Ledger::new(tables.budget().usage().clone());
         }
-        self.home.config_tables = tables;
+        self.home.cx.env.config_tables = tables;
         self
     }
 
@@ -112,12 +112,12 @@ impl Shard {
 
     /// Sets the time at which this turn began, for [`Self::take_delivery`] only.
     pub fn set_turn_us(&mut self, turn_us: u64) {
-        self.home.latency.turn_us = turn_us as u32;
+        self.home.cx.latency.turn_us = turn_us as u32;
     }
 
     /// The change whose push the last message acknowledged, if it did.
     pub fn take_delivery(&mut self) -> Option<Delivery> {
-        self.home.latency.delivery.take()
+        self.home.cx.latency.delivery.take()
     }
 
     /// The highest revision any client has seen here.
@@ -132,13 +132,13 @@ impl Shard {
                 self.requested(now, from, core_request, effects);
             }
             Message::Settled { changes, removals, slots } => {
-                let epoch = self.home.config_tables.identities().now().epoch();
+                let epoch = self.home.cx.env.config_tables.identities().now().epoch();
                 self.publisher.settled(&changes, epoch);
-                self.publisher.services_settled(self.home.map, self.core, &slots);
+                self.publisher.services_settled(self.home.cx.env.map, self.core, &slots);
                 self.owner.catch_up(now);
                 self.owner.events.record_configs(
                     now,
-                    &self.home.config_tables,
+                    &self.home.cx.env.config_tables,
                     &changes,
                     &removals,
                 );
@@ -233,7 +233,7 @@ impl Shard {
 
     /// When [`Shard::tick`] or [`Shard::drain`] next has something to do, in `tick_ms`.
     pub fn next_wake(&self) -> Option<u64> {
-        let home = self.home.wheel.next_ms().map(|lived_ms| lived_ms + self.stalled_ms);
+        let home = self.home.cx.env.wheel.next_ms().map(|lived_ms| lived_ms + self.stalled_ms);
         let blocked = self.blocked_at.map(|tick_ms| tick_ms + BLOCKED_MS);
         let judged = self.owner.next_judged();
         [home, blocked, judged, Some(self.owner_tick)].into_iter().flatten().min()
@@ -256,33 +256,33 @@ impl Shard {
     /// Whether the node has finished starting. Until then every unary call is answered with
     /// errorCode 300 (`grpc-protocol.md` 4, row 1), including calls that never reach the shard.
     pub fn started(&self) -> bool {
-        self.home.phase != Phase::Starting
+        self.home.cx.env.phase != Phase::Starting
     }
 
     /// Whether the node serves: it has started and is not stopping.
     pub fn serves(&self) -> bool {
-        self.home.phase == Phase::Serving
+        self.home.cx.env.phase == Phase::Serving
     }
 
     /// The modules that this node serves.
     pub fn function_mode(&self) -> FunctionMode {
-        self.home.config_tables.modules().local()
+        self.home.cx.env.config_tables.modules().local()
     }
 
     /// The peer address of a connection.
     pub fn peer_ip(&self, conn: ConnKey) -> Option<IpAddr> {
-        self.home.table.get(conn).map(|connection| connection.peer_ip())
+        self.home.cx.conns.get(conn).map(|connection| connection.peer_ip())
     }
 
     /// Whether a connection has completed its setup.
     pub fn is_registered(&self, conn: ConnKey) -> bool {
-        let stage = self.home.table.get(conn).map(|connection| connection.stage);
+        let stage = self.home.cx.conns.get(conn).map(|connection| connection.stage);
         stage == Some(crate::home::conns::connection::Stage::Registered)
     }
 
     /// The id of a connection, as operators see it.
     pub fn connection_id(&self, conn: ConnKey) -> Option<String> {
-        self.home.table.get(conn).map(|connection| connection.id())
+        self.home.cx.conns.get(conn).map(|connection| connection.id())
     }
 
     /// The current metrics.
@@ -303,7 +303,7 @@ impl Shard {
         self.room.replies.extend_from_slice(changes);
         self.room.replies[own] = usize::MAX;
         self.room.requests.clear();
-        self.room.requests.extend(self.home.lanes.room());
+        self.room.requests.extend(self.home.cx.env.lanes.room());
         self.room.requests[own] = usize::MAX;
         let mut left = self.publisher.drain(&mut self.room.replies, &mut self.sent);
         left |= self.owner.pending() && self.owner.drain(now, &mut self.room, &mut self.sent);
@@ -332,7 +332,7 @@ impl Shard {
         let lived_ms = now.tick_ms.saturating_sub(self.stalled_ms);
         if self.has_lost_clients {
             self.has_lost_clients = false;
-            self.home.stall_window_until_ms = lived_ms + STALL_WINDOW_MS;
+            self.home.cx.conns.set_stall_window(lived_ms + STALL_WINDOW_MS);
         }
         let mut turn = Turn { now, lived_ms, effects, local: &mut self.local };
         act(&mut self.home, &mut self.owner, &mut turn);
@@ -383,12 +383,13 @@ fn respond(
             reply
         }
         CoreRequest::Reset { waiter, reset } => {
-            home.reset(&reset, turn);
+            home.cx.conns.reset(&mut home.cx.env, &reset, turn);
             Some(CoreReply::Opened { waiter, answer: Answer::Done })
         }
-        CoreRequest::Listeners { waiter, of, from: start } => {
-            Some(CoreReply::Opened { waiter, answer: home.listeners_of(&of, start) })
-        }
+        CoreRequest::Listeners { waiter, of, from: start } => Some(CoreReply::Opened {
+            waiter,
+            answer: home.listeners.listeners_of(&home.cx, &of, start),
+        }),
         CoreRequest::Open { waiter, order } if owner.hand_over(from, waiter, &order) => None,
         request => Some(owner.handle(turn.now, from, request)),
     }
@@ -396,7 +397,7 @@ fn respond(
 
 /// Sends an effect of the owner side. Messages for this core do not leave the shard.
 fn send(home: &mut HomeState, effect: Effect, turn: &mut Turn<'_>) {
-    let Home(core) = home.home;
+    let Home(core) = home.cx.env.home;
     match effect {
         Effect::CoreReply { to: Home(to), core_reply } if to == core => {
             home.told(core, core_reply, turn);
@@ -405,7 +406,7 @@ fn send(home: &mut HomeState, effect: Effect, turn: &mut Turn<'_>) {
             turn.local.push_back(core_request);
         }
         Effect::CoreRequest { to, core_request } => {
-            home.lanes.sent_by_owner(to);
+            home.cx.env.lanes.sent_by_owner(to);
             turn.effects.push(Effect::CoreRequest { to, core_request });
         }
         other => turn.effects.push(other),
@@ -414,22 +415,22 @@ fn send(home: &mut HomeState, effect: Effect, turn: &mut Turn<'_>) {
 
 fn counts_of(home: &HomeState, owner: &OwnerState) -> Counts {
     Counts {
-        connections: home.table.len(),
-        profiles: home.profiles.len(),
-        subscriptions: home.subscriptions.records.len(),
-        followed: home.subscriptions.topics.len(),
-        patterns: home.patterns.len(),
-        listeners: home.listeners.records.len(),
-        listened: home.listeners.topics.len(),
-        polls: home.polls.len(),
-        poll_receipts_evicted: home.polls.receipts.evicted,
-        config_patterns: home.config_patterns.len(),
-        notifications_waiting: home.listeners.ready.len() + home.listeners.fanning.len(),
-        pushes_waiting: home.subscriptions.ready.len() + home.subscriptions.fanning.len(),
-        trace_lost: home.trace.lost,
-        asks_under_way: home.lanes.in_flight(),
-        asks_waiting: home.lanes.waiting(),
-        home: home.counters,
+        connections: home.cx.conns.table().len(),
+        profiles: home.cx.conns.profiles().len(),
+        subscriptions: home.subscriptions.records().len(),
+        followed: home.subscriptions.topics().len(),
+        patterns: home.service_watches.patterns().len(),
+        listeners: home.listeners.notifications().records().len(),
+        listened: home.listeners.notifications().topics().len(),
+        polls: home.listeners.polls().len(),
+        poll_receipts_evicted: home.listeners.polls().receipts.evicted,
+        config_patterns: home.config_watches.patterns().len(),
+        notifications_waiting: home.listeners.notifications().queued(),
+        pushes_waiting: home.subscriptions.queued(),
+        trace_lost: home.cx.trace.lost,
+        asks_under_way: home.cx.env.lanes.in_flight(),
+        asks_waiting: home.cx.env.lanes.waiting(),
+        home: home.cx.env.counters,
         owner: owner.census(),
         checks: owner.check_tally(),
     }

@@ -18,15 +18,15 @@ impl HomeState {
     pub(crate) fn open(&mut self, ticket: u32, call: Call, turn: &mut Turn<'_>) {
         if let Err(refused) = self.open_ask(ticket, call, turn) {
             match refused.reason {
-                Reason::Busy => self.counters.refusals.lane_full += 1,
-                _ => self.counters.refusals.invalid += 1,
+                Reason::Busy => self.cx.env.counters.refusals.lane_full += 1,
+                _ => self.cx.env.counters.refusals.invalid += 1,
             }
             turn.answer(ticket, Answer::Refused(refused));
         }
     }
 
     fn open_ask(&mut self, ticket: u32, call: Call, turn: &mut Turn<'_>) -> Result<(), Refused> {
-        let waiter = Waiter::of_ticket(self.table.home(), ticket);
+        let waiter = Waiter::of_ticket(self.cx.conns.table().home(), ticket);
         // These work while the node is starting or stopping, too.
         let call = match call {
             Call::Inspection { core, look } => {
@@ -40,39 +40,39 @@ impl HomeState {
             }
             call => call,
         };
-        if self.phase == Phase::Starting {
+        if self.cx.env.phase == Phase::Starting {
             return Err(Refused::busy("server is STARTING now, please try again later!"));
         }
         let call = match call {
             Call::Propose(command) => return self.propose_open(ticket, command, turn),
             Call::ReadState(question) => {
-                let durable = self.map.durable();
-                if !self.lanes.has_room(durable, turn) {
+                let durable = self.cx.env.map.durable();
+                if !self.cx.env.lanes.has_room(durable, turn) {
                     return Err(Refused::busy("Server is busy, please try again later."));
                 }
-                self.lanes.send(durable, CoreRequest::ReadState { waiter, question }, turn);
+                self.cx.env.lanes.send(durable, CoreRequest::ReadState { waiter, question }, turn);
                 return Ok(());
             }
             Call::Lock(call) => return self.open_lock(waiter, call, turn),
             Call::Config(call) => return self.config_open(ticket, call, turn),
             Call::Follow { name, after } => {
-                let key = validate::call::key_of(&name, self.settings.naming.param_check)?;
-                return self.follow_next(ticket, key, after, turn);
+                let key = validate::call::key_of(&name, self.cx.env.settings.naming.param_check)?;
+                return self.followers.follow_next(&mut self.cx, ticket, key, after, turn);
             }
             Call::Unfollow => {
-                self.followers.unfollow(ticket, &mut self.wheel, turn);
+                self.followers.unfollow(ticket, &mut self.cx.env.wheel, turn);
                 return Ok(());
             }
             call => call,
         };
         let mut means =
-            CallContext { rules: &self.settings.naming, now: turn.now, ids: &mut self.ids };
+            CallContext { rules: &self.cx.env.settings.naming, now: turn.now, ids: &mut self.ids };
         let order = validate::call::accept(call, &mut means)?;
         let to = self.core_of(&order);
-        if !self.lanes.has_room(to, turn) {
+        if !self.cx.env.lanes.has_room(to, turn) {
             return Err(Refused::busy("Server is busy, please try again later."));
         }
-        self.lanes.send(to, CoreRequest::Open { waiter, order: Box::new(order) }, turn);
+        self.cx.env.lanes.send(to, CoreRequest::Open { waiter, order: Box::new(order) }, turn);
         Ok(())
     }
 
@@ -84,21 +84,21 @@ impl HomeState {
         turn: &mut Turn<'_>,
     ) -> Result<(), Refused> {
         let to = Owner(core);
-        if core.0 >= self.map.cores || !self.lanes.has_room(to, turn) {
+        if core.0 >= self.cx.env.map.cores || !self.cx.env.lanes.has_room(to, turn) {
             return Err(Refused::busy("Server is busy, please try again later."));
         }
-        self.lanes.send(to, request, turn);
+        self.cx.env.lanes.send(to, request, turn);
         Ok(())
     }
 
     /// Handles the response of an owner core: passes it to the caller, or sends the approved
     /// command to the Raft core.
     pub(crate) fn opened(&mut self, waiter: Waiter, answer: Answer, turn: &mut Turn<'_>) {
-        if waiter == Waiter::of_verification(self.home) {
-            return self.round_ended(&answer);
+        if waiter == Waiter::of_verification(self.cx.env.home) {
+            return self.listeners.round_ended(&mut self.cx, &answer);
         }
         let answer = match answer {
-            Answer::Lock(reply) => return self.lock_replied(waiter, reply, turn),
+            Answer::Lock(reply) => return self.cx.conns.lock_replied(waiter, reply, turn),
             Answer::Approved(approved) => match self.approved(waiter, approved, turn) {
                 Ok(()) => return,
                 Err(refused) => Answer::Refused(refused),
@@ -112,13 +112,13 @@ impl HomeState {
             Answer::Refused(refused) if refused.reason == Reason::Busy => {
                 let body =
                     response::naming::typed_error(Kind::PersistentInstance, 503, &refused.text);
-                self.answer_late(waiter, body, REFUSED_DELAY_MS, turn);
+                self.cx.conns.answer_late(waiter, body, REFUSED_DELAY_MS, turn);
             }
             Answer::Refused(refused) => {
-                self.counters.refusals.invalid += 1;
+                self.cx.env.counters.refusals.invalid += 1;
                 let body =
                     response::naming::exception(i32::from(refused.reason.number()), &refused.text);
-                self.answer(waiter, body, turn);
+                self.cx.conns.answer(waiter, body, turn);
             }
             other => debug_assert!(false, "{other:?} is not a response to a connection's call"),
         }
@@ -130,12 +130,12 @@ impl HomeState {
         Approved { purpose, command }: Approved,
         turn: &mut Turn<'_>,
     ) -> Result<(), Refused> {
-        let durable = self.map.durable();
-        if !self.lanes.has_room(durable, turn) {
-            self.counters.refusals.lane_full += 1;
+        let durable = self.cx.env.map.durable();
+        if !self.cx.env.lanes.has_room(durable, turn) {
+            self.cx.env.counters.refusals.lane_full += 1;
             return Err(Refused::busy("Server is busy, please try again later."));
         }
-        self.lanes.send(durable, CoreRequest::Propose { waiter, purpose, command }, turn);
+        self.cx.env.lanes.send(durable, CoreRequest::Propose { waiter, purpose, command }, turn);
         Ok(())
     }
 }
@@ -219,7 +219,7 @@ mod tests {
             assert!(call(&mut bench, ticket, delete()).is_empty(), "it is queued");
         }
         assert_eq!(status(&call(&mut bench, 6, delete())), (6, Reason::Busy));
-        assert_eq!(bench.home.counters.refusals.lane_full, 1);
+        assert_eq!(bench.home.cx.env.counters.refusals.lane_full, 1);
         let waiter = Waiter::of_ticket(Home(Core(0)), 0);
         bench.tell(CoreReply::Opened { waiter, answer: Answer::Done });
         assert!(matches!(call(&mut bench, 7, delete())[..], [Effect::CoreRequest { .. }]));

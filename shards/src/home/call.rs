@@ -3,11 +3,12 @@
 //! 0 and 3 need no state and are handled before.
 
 use crate::auth::Denial;
-use crate::home::HomeState;
-use crate::home::conns::connection::{Connection, Links, Stage};
-use crate::home::requests;
+use crate::home::conns::Connections;
+use crate::home::conns::connection::{Connection, Stage};
+use crate::home::env::Env;
 use crate::home::requests::{Outcome, UnaryCall};
 use crate::home::turn::{Phase, Turn};
+use crate::home::{HomeState, requests};
 use crate::key::{Owner, ServiceKey};
 use crate::limits::REFUSED_DELAY_MS;
 use crate::message::answer::Answer;
@@ -20,13 +21,13 @@ use crate::response::naming::{Refusal, over_limit};
 use nacre_proto::request::{Kind, Module, Request};
 use std::borrow::Cow;
 
-impl HomeState {
+impl Connections {
     /// `ServerCheckRequest`, row 2. It needs no setup and does not count as activity.
-    pub(crate) fn server_check(&mut self, waiter: Waiter, turn: &mut Turn<'_>) {
-        let body = match self.table.get(waiter.conn) {
+    pub(crate) fn server_check(&mut self, env: &mut Env, waiter: Waiter, turn: &mut Turn<'_>) {
+        let body = match self.get(waiter.conn) {
             None => return,
-            Some(_) if self.phase == Phase::Starting => {
-                self.counters.refusals.starting += 1;
+            Some(_) if env.phase == Phase::Starting => {
+                env.counters.refusals.starting += 1;
                 starting()
             }
             Some(connection) => response::naming::server_check(&connection.id()),
@@ -34,56 +35,20 @@ impl HomeState {
         self.answer(waiter, body, turn);
     }
 
-    /// Any other unary call of a type that has a handler.
-    pub(crate) fn call(
-        &mut self,
-        waiter: Waiter,
-        tag: Option<&str>,
-        author: Option<&str>,
-        request: Result<Option<Request<'_>>, String>,
-        turn: &mut Turn<'_>,
-    ) {
-        let Some(connection) = self.registered(waiter, turn) else { return };
-        let request = match request {
-            Ok(Some(request)) => request,
-            Ok(None) => {
-                self.counters.refusals.malformed += 1;
-                return self.answer(waiter, response::naming::error(502, "Invalid request"), turn);
-            }
-            Err(text) => {
-                self.counters.refusals.malformed += 1;
-                return self.answer(waiter, response::naming::error(502, &text), turn);
-            }
-        };
-        connection.active(turn.lived_ms);
-        let kind = request.kind();
-        // Until the log was replayed, the response "no such config" would be wrong, and clients
-        // would drop the content they have.
-        if kind.module() == Module::Config && !self.config_tables.is_ready() {
-            self.counters.refusals.starting += 1;
-            return self.answer(waiter, starting(), turn);
-        }
-        let call = UnaryCall { waiter, kind, tag, author: author.unwrap_or_default() };
-        match requests::of(&request).handle(self, &call, turn) {
-            Ok(Some(body)) => self.answer(waiter, body, turn),
-            Ok(None) => {}
-            Err(refusal) => self.refuse(waiter, kind, &refusal, turn),
-        }
-    }
-
     /// A valid call whose user has no permission (`grpc-protocol.md` 9.1).
     pub(crate) fn denied(
         &mut self,
+        env: &mut Env,
         waiter: Waiter,
         kind: Kind,
         denial: Denial,
         turn: &mut Turn<'_>,
     ) {
-        let Some(connection) = self.registered(waiter, turn) else { return };
+        let Some(connection) = self.registered(env, waiter, turn) else { return };
         connection.active(turn.lived_ms);
-        self.counters.refusals.denied += 1;
+        env.counters.refusals.denied += 1;
         if matches!(denial, Denial::Revoked | Denial::Expired) {
-            self.token_rejected(waiter.conn, kind, turn);
+            self.token_rejected(env, waiter.conn, kind, turn);
         }
         let code = i32::from(denial.status());
         let delay_ms = if code == 503 { REFUSED_DELAY_MS } else { 0 };
@@ -93,34 +58,105 @@ impl HomeState {
 
     /// Rows 1 and 4: returns the connection if it may make calls. Otherwise sends the error
     /// response.
-    fn registered(&mut self, waiter: Waiter, turn: &mut Turn<'_>) -> Option<&mut Connection> {
-        if self.phase == Phase::Starting {
-            self.counters.refusals.starting += 1;
+    pub(crate) fn registered(
+        &mut self,
+        env: &mut Env,
+        waiter: Waiter,
+        turn: &mut Turn<'_>,
+    ) -> Option<&mut Connection> {
+        if env.phase == Phase::Starting {
+            env.counters.refusals.starting += 1;
             self.answer(waiter, starting(), turn);
             return None;
         }
         let registered = |connection: &&Connection| connection.stage == Stage::Registered;
-        if self.table.get(waiter.conn).filter(registered).is_none() {
-            self.counters.refusals.unregistered += 1;
+        if self.get(waiter.conn).filter(registered).is_none() {
+            env.counters.refusals.unregistered += 1;
             self.answer(waiter, response::naming::error(301, "Connection is unregistered."), turn);
             return None;
         }
-        self.table.get_mut(waiter.conn)
+        self.get_mut(waiter.conn)
     }
 
     /// Errors after row 8. A response with errorCode 503 is delayed by a second.
     pub(crate) fn refuse(
         &mut self,
+        env: &mut Env,
         waiter: Waiter,
         kind: Kind,
         refusal: &Refusal,
         turn: &mut Turn<'_>,
     ) {
         if refusal.error_code != 503 && refusal.error_code != NOT_NAMING {
-            self.counters.refusals.invalid += 1;
+            env.counters.refusals.invalid += 1;
         }
         let delay_ms = if refusal.error_code == 503 { REFUSED_DELAY_MS } else { 0 };
         self.answer_late(waiter, refusal.body(kind), delay_ms, turn);
+    }
+
+    /// Only connections of certain modules may publish and subscribe (`naming.md` 2.1).
+    pub(crate) fn check_naming_client(
+        &mut self,
+        env: &mut Env,
+        waiter: Waiter,
+    ) -> Result<(), Refusal> {
+        let connection = self.get(waiter.conn).expect("checked by the caller");
+        if connection.naming {
+            return Ok(());
+        }
+        env.counters.refusals.not_naming += 1;
+        let text = format!(
+            "errCode: {NOT_NAMING}, errMsg: Client [{}] connection already disconnect, can't \
+             register ephemeral instance. ",
+            connection.id()
+        );
+        let message = Cow::Owned(text);
+        Err(Refusal { typed: false, result_code: NOT_NAMING, error_code: NOT_NAMING, message })
+    }
+}
+
+impl HomeState {
+    /// Any other unary call of a type that has a handler.
+    pub(crate) fn call(
+        &mut self,
+        waiter: Waiter,
+        tag: Option<&str>,
+        author: Option<&str>,
+        request: Result<Option<Request<'_>>, String>,
+        turn: &mut Turn<'_>,
+    ) {
+        let Some(connection) = self.cx.conns.registered(&mut self.cx.env, waiter, turn) else {
+            return;
+        };
+        let request = match request {
+            Ok(Some(request)) => request,
+            Ok(None) => {
+                self.cx.env.counters.refusals.malformed += 1;
+                return self.cx.conns.answer(
+                    waiter,
+                    response::naming::error(502, "Invalid request"),
+                    turn,
+                );
+            }
+            Err(text) => {
+                self.cx.env.counters.refusals.malformed += 1;
+                return self.cx.conns.answer(waiter, response::naming::error(502, &text), turn);
+            }
+        };
+        connection.active(turn.lived_ms);
+        let kind = request.kind();
+        // Until the log was replayed, the response "no such config" would be wrong, and clients
+        // would drop the content they have.
+        if kind.module() == Module::Config && !self.cx.env.config_tables.is_ready() {
+            self.cx.env.counters.refusals.starting += 1;
+            return self.cx.conns.answer(waiter, starting(), turn);
+        }
+        let call = UnaryCall { waiter, kind, tag, author: author.unwrap_or_default() };
+        match requests::of(&request).handle(self, &call, turn) {
+            Ok(Some(body)) => self.cx.conns.answer(waiter, body, turn),
+            Ok(None) => {}
+            Err(refusal) => self.cx.conns.refuse(&mut self.cx.env, waiter, kind, &refusal, turn),
+        }
     }
 
     /// Asks what the HTTP API can ask too. The answer is written by `write`.
@@ -133,7 +169,7 @@ impl HomeState {
     ) -> Outcome {
         let to = self.with_room(self.core_of(&order), turn)?;
         let (order, write) = (Box::new(order), ResponseWriter(write));
-        self.lanes.send(to, CoreRequest::Read { waiter, order, write }, turn);
+        self.cx.env.lanes.send(to, CoreRequest::Read { waiter, order, write }, turn);
         Ok(None)
     }
 
@@ -142,8 +178,10 @@ impl HomeState {
         match order {
             CheckedCall::Names { namespace, .. }
             | CheckedCall::Search { namespace, .. }
-            | CheckedCall::Alike { namespace, .. } => self.map.directory(namespace),
-            about => self.map.owner(about.service().expect("all other orders name a service")),
+            | CheckedCall::Alike { namespace, .. } => self.cx.env.map.directory(namespace),
+            about => {
+                self.cx.env.map.owner(about.service().expect("all other orders name a service"))
+            }
         }
     }
 
@@ -153,35 +191,15 @@ impl HomeState {
         service: &ServiceKey,
         turn: &mut Turn<'_>,
     ) -> Result<Owner, Refusal> {
-        self.with_room(self.map.owner(service), turn)
+        self.with_room(self.cx.env.map.owner(service), turn)
     }
 
     pub(crate) fn with_room(&mut self, to: Owner, turn: &mut Turn<'_>) -> Result<Owner, Refusal> {
-        if self.lanes.has_room(to, turn) {
+        if self.cx.env.lanes.has_room(to, turn) {
             return Ok(to);
         }
-        self.counters.refusals.lane_full += 1;
+        self.cx.env.counters.refusals.lane_full += 1;
         Err(over_limit("Server is busy, please try again later."))
-    }
-
-    /// Only connections of certain modules may publish and subscribe (`naming.md` 2.1).
-    pub(crate) fn check_naming_client(&mut self, waiter: Waiter) -> Result<(), Refusal> {
-        let connection = self.table.get(waiter.conn).expect("checked by the caller");
-        if connection.naming {
-            return Ok(());
-        }
-        self.counters.refusals.not_naming += 1;
-        let text = format!(
-            "errCode: {NOT_NAMING}, errMsg: Client [{}] connection already disconnect, can't \
-             register ephemeral instance. ",
-            connection.id()
-        );
-        let message = Cow::Owned(text);
-        Err(Refusal { typed: false, result_code: NOT_NAMING, error_code: NOT_NAMING, message })
-    }
-
-    pub(crate) fn links(&mut self, waiter: Waiter) -> Option<&mut Links> {
-        self.table.get_mut(waiter.conn)?.links.as_deref_mut()
     }
 }
 

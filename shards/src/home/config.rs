@@ -1,4 +1,10 @@
 //! The config module on the home side: listeners, long polls, fuzzy watches.
+//!
+//! [`ConfigListeners`] holds the listeners, the long polls and their verification. Invariants:
+//!
+//! * A client's copy is compared with the tables and registered in one step, so no change is lost.
+//! * A client whose copy may be newer than the tables is not notified until a verification round
+//!   has confirmed that they are current.
 
 pub mod call;
 pub mod client_metrics;
@@ -8,3 +14,111 @@ pub mod open;
 pub mod poll;
 pub mod verify;
 pub mod watch;
+
+use crate::budget::usage::Ledger;
+use crate::durable::state::Change;
+use crate::home::config::poll::Polls;
+use crate::home::config::verify::{Unverified, Verifier};
+use crate::home::context::Context;
+use crate::home::fuzzy::Configs;
+use crate::home::push::Subscriptions;
+use crate::home::push::notify::Listener;
+use crate::home::turn::Turn;
+use crate::key::{ConfigKey, ConnKey};
+use crate::wheel::Tick;
+use ahash::RandomState;
+
+/// The config listeners and long polls of one home core.
+pub struct ConfigListeners {
+    listeners: Subscriptions<Configs>,
+    polls: Polls,
+    verifier: Verifier,
+}
+
+impl ConfigListeners {
+    pub(crate) fn new(hasher: RandomState) -> Self {
+        Self {
+            listeners: Subscriptions::new(hasher.clone(), ()),
+            polls: Polls::new(hasher),
+            verifier: Verifier::default(),
+        }
+    }
+
+    /// The listeners of connections, with their notifications.
+    pub(crate) fn notifications(&self) -> &Subscriptions<Configs> {
+        &self.listeners
+    }
+
+    pub(crate) fn notifications_mut(&mut self) -> &mut Subscriptions<Configs> {
+        &mut self.listeners
+    }
+
+    pub(crate) fn polls(&self) -> &Polls {
+        &self.polls
+    }
+
+    pub(crate) fn ledgers(&mut self) -> [&mut Ledger; 2] {
+        [self.listeners.ledger(), &mut self.polls.ledger]
+    }
+
+    pub(crate) fn has_work(&self) -> bool {
+        self.listeners.has_work() || self.polls.has_work() || self.verifier.has_work()
+    }
+
+    /// Registers a listener, or updates it. The caller has checked the limits. Returns false if the
+    /// client must not be told yet that its copy differs.
+    pub(crate) fn listen(
+        &mut self,
+        cx: &mut Context,
+        conn: ConnKey,
+        key: &ConfigKey,
+        client: Listener,
+        is_current: bool,
+    ) -> bool {
+        let is_verified = is_current || !self.may_be_newer(cx, client.md5);
+        let Some(connection) = cx.conns.get_mut(conn) else { return is_verified };
+        let (index, is_verified) =
+            self.listeners.register(conn, connection, key, client, is_verified);
+        if !is_verified {
+            self.verify_later(cx, Unverified::Listener(index), [key.clone()]);
+        }
+        is_verified
+    }
+
+    /// Notifies the polls and listeners of a changed config.
+    pub(crate) fn notify_change(&mut self, cx: &mut Context, key: &ConfigKey) {
+        self.polls.config_changed(key);
+        self.listeners.advance(cx, key);
+    }
+
+    pub(crate) fn answer_polls(&mut self, cx: &mut Context, turn: &mut Turn<'_>) {
+        self.polls.answer_changed(&cx.env.config_tables, turn);
+    }
+
+    /// The node stops: responds to all held polls and deferred listen requests.
+    pub(crate) fn answer_waiting(&mut self, cx: &mut Context, turn: &mut Turn<'_>) {
+        self.polls.answer_all(&cx.env.config_tables, turn);
+        self.send_deferred_responses(cx, turn);
+    }
+
+    pub(crate) fn poll_due(
+        &mut self,
+        cx: &mut Context,
+        index: u32,
+        tick: Tick,
+        turn: &mut Turn<'_>,
+    ) {
+        self.polls.due(index, tick, &mut cx.env.wheel, &cx.env.config_tables, turn);
+    }
+
+    pub(crate) fn leave_poll(&mut self, cx: &mut Context, ticket: u32) {
+        self.polls.leave(ticket, &cx.env.config_tables);
+    }
+
+    /// Starts counting the polls that follow each change.
+    pub(crate) fn begin_receipts(&mut self, changes: &[Change], turn: &Turn<'_>) {
+        for change in changes.iter().filter(|change| change.told) {
+            self.polls.receipts.begin(&change.key, turn);
+        }
+    }
+}

@@ -1,5 +1,11 @@
 //! Connections of this home core: their records and setups, and the abilities this server
 //! announces.
+//!
+//! [`Connections`] also detects dead clients and stores each connection's user. Invariants:
+//!
+//! * A record holds one reference to its interned setup and user until it becomes `Closing`.
+//! * No component closes a connection. It returns `Close`, and `HomeState` removes the connection
+//!   from every component before it handles anything else.
 
 pub mod ability;
 pub mod connection;
@@ -9,3 +15,151 @@ pub mod setup;
 pub mod storm;
 pub mod table;
 pub mod users;
+
+use crate::auth::resource::Resource;
+use crate::config::table::Tables;
+use crate::containers::intern::Interner;
+use crate::containers::slab::END;
+use crate::home::conns::connection::{Connection, Links};
+use crate::home::conns::storm::SetupRate;
+use crate::home::conns::table::Table;
+use crate::home::conns::users::ConnectionUsers;
+use crate::home::turn::Turn;
+use crate::key::{ConnKey, Home};
+use crate::message::answer::Answer;
+use crate::message::body::Body;
+use crate::message::effect::{CloseReason, Effect};
+use crate::message::profile::Profile;
+use crate::message::waiter::Waiter;
+use ahash::RandomState;
+
+/// The connections of one home core.
+pub struct Connections {
+    table: Table,
+    profiles: Interner<Profile>,
+    connection_users: ConnectionUsers,
+    storm: SetupRate,
+    /// While the server is stopping: the first slot whose connection was not yet notified.
+    reset_from: u32,
+    /// Running time in ms until which a disconnect is attributed to a stall of this process.
+    stall_window_until_ms: u64,
+}
+
+/// A connection that a component has given up. The caller must close it before it does anything
+/// else, because a close changes every component.
+#[derive(Debug)]
+pub(crate) struct Close(pub ConnKey, pub CloseReason);
+
+impl Connections {
+    pub(crate) fn new(home: Home, storm: SetupRate, hasher: RandomState) -> Self {
+        Self {
+            table: Table::new(home),
+            profiles: Interner::new(hasher.clone()),
+            connection_users: ConnectionUsers::new(hasher),
+            storm,
+            reset_from: 0,
+            stall_window_until_ms: 0,
+        }
+    }
+
+    pub(crate) fn get(&self, conn: ConnKey) -> Option<&Connection> {
+        self.table.get(conn)
+    }
+
+    pub(crate) fn get_mut(&mut self, conn: ConnKey) -> Option<&mut Connection> {
+        self.table.get_mut(conn)
+    }
+
+    pub(crate) fn at(&self, slot: u32) -> Option<&Connection> {
+        self.table.at(slot)
+    }
+
+    pub(crate) fn at_mut(&mut self, slot: u32) -> Option<&mut Connection> {
+        self.table.at_mut(slot)
+    }
+
+    pub(crate) fn table(&self) -> &Table {
+        &self.table
+    }
+
+    pub(crate) fn remove(&mut self, conn: ConnKey) {
+        self.table.remove(conn);
+    }
+
+    pub(crate) fn profiles(&self) -> &Interner<Profile> {
+        &self.profiles
+    }
+
+    pub(crate) fn profile(&self, connection: &Connection) -> &Profile {
+        self.profiles.get(connection.profile)
+    }
+
+    pub(crate) fn may_read(
+        &self,
+        connection: Option<&Connection>,
+        tables: &Tables,
+        resource: &Resource<'_>,
+    ) -> bool {
+        self.connection_users.may_read(connection, tables, resource)
+    }
+
+    pub(crate) fn is_sweeping(&self) -> bool {
+        self.connection_users.is_sweeping()
+    }
+
+    pub(crate) fn node_started(&mut self, now_ms: u64) {
+        self.storm.node_started(now_ms);
+    }
+
+    pub(crate) fn is_storm(&mut self, now_ms: u64) -> bool {
+        self.storm.is_exceeded(now_ms)
+    }
+
+    pub(crate) fn set_stall_window(&mut self, until_ms: u64) {
+        self.stall_window_until_ms = until_ms;
+    }
+
+    pub(crate) fn restart_resets(&mut self) {
+        self.reset_from = 0;
+    }
+
+    pub(crate) fn has_resets(&self) -> bool {
+        self.reset_from < self.table.slots()
+    }
+
+    /// Sends the response to a call, unless its connection is gone.
+    pub(crate) fn answer(&mut self, waiter: Waiter, body: Body, turn: &mut Turn<'_>) {
+        self.answer_late(waiter, body, 0, turn);
+    }
+
+    /// Like [`HomeState::answer`], after `delay_ms`.
+    pub(crate) fn answer_late(
+        &mut self,
+        Waiter { conn, stream }: Waiter,
+        body: Body,
+        delay_ms: u32,
+        turn: &mut Turn<'_>,
+    ) {
+        if let Some(ticket) = conn.ticket() {
+            return turn.answer(ticket, Answer::Body(body));
+        }
+        if let Some(connection) = self.table.get(conn) {
+            let body = crate::response::naming::adapt(body, connection.quirks);
+            turn.effects.push(Effect::Reply { conn, stream, body, delay_ms });
+        }
+    }
+
+    /// The client's setup, if it has sent one.
+    pub(crate) fn profile_of(&self, connection: &Connection) -> Option<&Profile> {
+        (connection.profile != END).then(|| self.profiles.get(connection.profile))
+    }
+
+    pub(crate) fn links(&mut self, waiter: Waiter) -> Option<&mut Links> {
+        self.table.get_mut(waiter.conn)?.links.as_deref_mut()
+    }
+
+    /// Whether a connection's pushes are subject to a user's permissions.
+    pub(crate) fn has_user(&self, slot: u32) -> bool {
+        self.table.at(slot).is_some_and(|connection| connection.user != END)
+    }
+}

@@ -138,7 +138,7 @@ impl Fixture {
     pub fn first_push(&mut self, conn: ConnKey, service: &ServiceKey) -> Vec<Effect> {
         let subscriptions = &mut self.home.subscriptions;
         let index = subscriptions.find(conn.slot, service).expect("it subscribed");
-        let subscription = &mut subscriptions.records[index];
+        let subscription = subscriptions.record_mut(index);
         assert_eq!((subscription.owed, subscription.stage), (true, Stage::Delayed));
         subscription.stage = Stage::Idle;
         subscriptions.look_at(index);

@@ -5,13 +5,19 @@
 //! for configs. This module keeps the watchers; `delivery` keeps the messages that each of
 //! them has not acknowledged. Services and configs differ in names, message formats and timing,
 //! which [`FuzzyModule`] defines.
+//!
+//! Invariant: [`FuzzyWatches`] lists a connection under a pattern exactly while that watch is
+//! active in the connection's record.
 
 pub mod delivery;
 pub mod patterns;
 
 use crate::auth::Kind;
-use crate::home::HomeState;
+use crate::auth::request::watched;
+use crate::containers::slab::END;
 use crate::home::conns::connection::Links;
+use crate::home::conns::{Close, Connections};
+use crate::home::context::Context;
 use crate::home::fuzzy::delivery::{Fuzzy, Pace, Payload, Watching};
 use crate::home::fuzzy::patterns::Patterns;
 use crate::home::push::id;
@@ -29,6 +35,7 @@ use crate::response;
 use crate::response::naming::{FuzzySync, Refusal, over_limit};
 use crate::settings::Settings;
 use crate::wheel::{NO_TICK, Tick, Timer};
+use ahash::RandomState;
 
 /// A module that has fuzzy watches: naming or config.
 pub trait FuzzyModule {
@@ -39,13 +46,11 @@ pub trait FuzzyModule {
     fn pace(settings: &Settings) -> Pace;
     /// A connection's fuzzy watches of this module.
     fn of(links: &mut Links) -> &mut Option<Box<Fuzzy<Self::Name>>>;
-    /// The patterns of this module on the home core.
-    fn patterns(home: &mut HomeState) -> &mut Patterns<Self::Name>;
     fn timer(slot: u32) -> Timer;
     /// Called when the server has ended a watch, to release state on other cores.
-    fn ended(home: &mut HomeState, conn: ConnKey, pattern: Box<str>, turn: &mut Turn<'_>);
+    fn ended(cx: &mut Context, conn: ConnKey, pattern: Box<str>, turn: &mut Turn<'_>);
     /// Whether the connection in this slot may learn of a change of a name that it watches.
-    fn discloses(_: &mut HomeState, _slot: u32, _: &Self::Name, _: NameChange) -> bool {
+    fn discloses(_: &mut Context, _slot: u32, _: &Self::Name, _: NameChange) -> bool {
         true
     }
     fn sync(request_id: u64, sync: &FuzzySync<'_, Self::Name>) -> Body;
@@ -80,19 +85,15 @@ impl FuzzyModule for Services {
         &mut links.fuzzy
     }
 
-    fn patterns(home: &mut HomeState) -> &mut Patterns<ServiceKey> {
-        &mut home.patterns
-    }
-
     fn timer(slot: u32) -> Timer {
         Timer::Fuzzy(slot)
     }
 
-    fn ended(home: &mut HomeState, conn: ConnKey, pattern: Box<str>, turn: &mut Turn<'_>) {
+    fn ended(cx: &mut Context, conn: ConnKey, pattern: Box<str>, turn: &mut Turn<'_>) {
         let Some(parsed) = Pattern::parse(&pattern) else { return };
-        let directory = home.map.directory(parsed.namespace());
+        let directory = cx.env.map.directory(parsed.namespace());
         let waiter = Waiter { conn, stream: 0 };
-        home.lanes.send_or_queue(directory, CoreRequest::Unwatch { waiter, pattern }, turn);
+        cx.env.lanes.send_or_queue(directory, CoreRequest::Unwatch { waiter, pattern }, turn);
     }
 
     fn sync(request_id: u64, sync: &FuzzySync<'_, ServiceKey>) -> Body {
@@ -104,145 +105,189 @@ impl FuzzyModule for Services {
     }
 }
 
-impl HomeState {
+/// The fuzzy watches of one module on one home core.
+pub struct FuzzyWatches<M: FuzzyModule> {
+    patterns: Patterns<M::Name>,
+}
+
+pub(crate) fn fuzzy_of<M: FuzzyModule>(
+    conns: &mut Connections,
+    slot: u32,
+) -> Option<&mut Fuzzy<M::Name>> {
+    M::of(conns.at_mut(slot)?.links.as_mut()?).as_deref_mut()
+}
+
+impl<M: FuzzyModule> FuzzyWatches<M> {
+    pub(crate) fn new(hasher: RandomState) -> Self {
+        Self { patterns: Patterns::new(hasher) }
+    }
+
+    pub(crate) fn patterns(&self) -> &Patterns<M::Name> {
+        &self.patterns
+    }
+
+    pub(crate) fn has_work(&self) -> bool {
+        self.patterns.has_work()
+    }
+
+    pub(crate) fn stop(&mut self) {
+        self.patterns.stop();
+    }
+
     /// Adds a watch, before the directory core is asked for matching names.
-    pub(crate) fn watch<M: FuzzyModule>(
+    pub(crate) fn watch(
         &mut self,
+        cx: &mut Context,
         conn: ConnKey,
         pattern: &str,
     ) -> Result<(), Refusal> {
-        let connection = self.table.get_mut(conn).expect("looked at by the caller");
+        let connection = cx.conns.get_mut(conn).expect("looked at by the caller");
         let links = connection.links.get_or_insert_default();
         let fuzzy = M::of(links).get_or_insert_default();
         if fuzzy.position(pattern).is_some() {
             return Ok(());
         }
         if fuzzy.watches.len() >= FUZZY_WATCHES_PER_CONNECTION_MAX {
-            self.counters.refusals.fuzzy_watches += 1;
+            cx.env.counters.refusals.fuzzy_watches += 1;
             return Err(over_limit("Too many fuzzy watches on this connection."));
         }
-        self.config_tables.budget().admit_watches(0, 1)?;
+        cx.env.config_tables.budget().admit_watches(0, 1)?;
         fuzzy.watches.push(Watching { pattern: pattern.into(), active: false });
         Ok(())
     }
 
     /// Removes a watch, if there is one, with its pending messages.
-    pub(crate) fn unwatch<M: FuzzyModule>(&mut self, conn: ConnKey, pattern: &str) {
-        let Some(fuzzy) = self.fuzzy_of::<M>(conn.slot) else { return };
+    pub(crate) fn unwatch(&mut self, cx: &mut Context, conn: ConnKey, pattern: &str) {
+        let Some(fuzzy) = fuzzy_of::<M>(&mut cx.conns, conn.slot) else { return };
         let Some(at) = fuzzy.position(pattern) else { return };
         let was_active = fuzzy.forget(at);
         if was_active {
-            M::patterns(self).leave(pattern, conn.slot);
+            self.patterns.leave(pattern, conn.slot);
         }
     }
 
-    /// The connection was closed: removes its watches. Returns their namespaces and patterns.
-    pub(crate) fn leave_patterns<M: FuzzyModule>(
+    /// The connection was closed: removes its watches.
+    pub(crate) fn leave_patterns(
         &mut self,
-        slot: u32,
+        cx: &mut Context,
+        conn: ConnKey,
         fuzzy: Fuzzy<M::Name>,
-    ) -> Vec<(Box<str>, Box<str>)> {
-        let mut left = Vec::with_capacity(fuzzy.watches.len());
+        turn: &mut Turn<'_>,
+    ) {
         for watching in fuzzy.watches {
             if watching.active {
-                M::patterns(self).leave(&watching.pattern, slot);
+                self.patterns.leave(&watching.pattern, conn.slot);
             }
-            if let Some(pattern) = Pattern::parse(&watching.pattern) {
-                left.push((pattern.namespace().into(), watching.pattern));
+            if cx.env.phase != Phase::Stopping {
+                M::ended(cx, conn, watching.pattern, turn);
             }
         }
-        left
     }
 
     /// Handles the directory core's answer to a watch request: queues the messages for the client.
-    pub(crate) fn watched<M: FuzzyModule>(
+    pub(crate) fn watched(
         &mut self,
+        cx: &mut Context,
         conn: ConnKey,
         watch: &Watch,
         differences: Vec<(M::Name, NameChange)>,
         turn: &mut Turn<'_>,
-    ) {
-        if self.phase == Phase::Stopping || self.table.get(conn).is_none() {
-            return;
+    ) -> Result<(), Close> {
+        if cx.env.phase == Phase::Stopping || cx.conns.get(conn).is_none() {
+            return Ok(());
         }
-        let pace = M::pace(&self.settings);
-        let Some(fuzzy) = self.fuzzy_of::<M>(conn.slot) else { return };
+        let pace = M::pace(&cx.env.settings);
+        let Some(fuzzy) = fuzzy_of::<M>(&mut cx.conns, conn.slot) else { return Ok(()) };
         if fuzzy.position(&watch.pattern).is_none() {
-            return;
+            return Ok(());
         }
         fuzzy.synchronise(watch, differences, &pace, turn.lived_ms);
-        self.activate::<M>(conn, &watch.pattern);
-        self.within_bound_or_close::<M>(conn.slot, turn);
-        self.arm_fuzzy::<M>(conn.slot, turn.lived_ms);
+        self.activate(cx, conn, &watch.pattern);
+        self.within_bound_or_close(cx, conn.slot)?;
+        self.arm_fuzzy(cx, conn.slot, turn.lived_ms);
+        Ok(())
     }
 
     /// Activates a watch: names that are added or removed from now on are sent.
-    pub(crate) fn activate<M: FuzzyModule>(&mut self, conn: ConnKey, pattern: &str) {
-        let Some(fuzzy) = self.fuzzy_of::<M>(conn.slot) else { return };
+    pub(crate) fn activate(&mut self, cx: &mut Context, conn: ConnKey, pattern: &str) {
+        let Some(fuzzy) = fuzzy_of::<M>(&mut cx.conns, conn.slot) else { return };
         if let Some(at) = fuzzy.position(pattern)
             && !std::mem::replace(&mut fuzzy.watches[at].active, true)
         {
-            M::patterns(self).join(pattern, conn.slot);
+            self.patterns.join(pattern, conn.slot);
         }
     }
 
     /// Sends pending changes of names again, with their current state. `truth` returns that state.
-    pub(crate) fn refresh<M: FuzzyModule>(
+    pub(crate) fn refresh(
         &mut self,
+        cx: &mut Context,
         conn: ConnKey,
         truth: impl Fn(&M::Name) -> Option<NameChange>,
         turn: &mut Turn<'_>,
     ) {
-        if let Some(fuzzy) = self.fuzzy_of::<M>(conn.slot) {
+        if let Some(fuzzy) = fuzzy_of::<M>(&mut cx.conns, conn.slot) {
             fuzzy.refresh(truth, turn.lived_ms);
         }
     }
 
     /// A name was added or removed.
-    pub(crate) fn name_changed<M: FuzzyModule>(&mut self, name: M::Name, change: NameChange) {
-        if self.phase != Phase::Stopping {
-            M::patterns(self).announce(name, change);
+    pub(crate) fn name_changed(&mut self, cx: &mut Context, name: M::Name, change: NameChange) {
+        if cx.env.phase != Phase::Stopping {
+            self.patterns.announce(name, change);
         }
     }
 
     /// Sends messages that are due, at most `left`.
-    pub(crate) fn fuzzy_some<M: FuzzyModule>(&mut self, left: &mut usize, turn: &mut Turn<'_>) {
+    pub(crate) fn fuzzy_some(
+        &mut self,
+        cx: &mut Context,
+        left: &mut usize,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), Close> {
         while *left > 0
-            && let Some((slot, name, change)) = M::patterns(self).next_told()
+            && let Some((slot, name, change)) = self.patterns.next_told()
         {
             *left -= 1;
-            if M::discloses(self, slot, &name, change)
-                && let Some(fuzzy) = self.fuzzy_of::<M>(slot)
+            if M::discloses(cx, slot, &name, change)
+                && let Some(fuzzy) = fuzzy_of::<M>(&mut cx.conns, slot)
             {
                 fuzzy.change(&name, change, turn.lived_ms);
-                self.within_bound_or_close::<M>(slot, turn);
-                self.deliver::<M>(slot, left, turn);
+                self.within_bound_or_close(cx, slot)?;
+                self.deliver(cx, slot, left, turn)?;
             }
         }
         while *left > 0
-            && let Some(slot) = M::patterns(self).next_ready()
+            && let Some(slot) = self.patterns.next_ready()
         {
-            if let Some(fuzzy) = self.fuzzy_of::<M>(slot) {
+            if let Some(fuzzy) = fuzzy_of::<M>(&mut cx.conns, slot) {
                 fuzzy.queued = false;
-                self.deliver::<M>(slot, left, turn);
+                self.deliver(cx, slot, left, turn)?;
             }
         }
+        Ok(())
     }
 
     /// Sends the due messages of one connection, unless it is congested.
-    fn deliver<M: FuzzyModule>(&mut self, slot: u32, left: &mut usize, turn: &mut Turn<'_>) {
+    fn deliver(
+        &mut self,
+        cx: &mut Context,
+        slot: u32,
+        left: &mut usize,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), Close> {
         let now_ms = turn.lived_ms;
-        let Some(conn) = self.table.key_at(slot) else { return };
-        self.end_forbidden::<M>(conn, turn);
-        let connection = self.table.at_mut(slot).expect("looked at above");
+        let Some(conn) = cx.conns.table().key_at(slot) else { return Ok(()) };
+        self.end_forbidden(cx, conn, turn);
+        let connection = cx.conns.at_mut(slot).expect("looked at above");
         if connection.congested {
-            return;
+            return Ok(());
         }
         let mut requests = connection.requests;
         let Some(fuzzy) = connection.links.as_mut().and_then(|links| M::of(links).as_mut()) else {
-            return;
+            return Ok(());
         };
-        let pace = M::pace(&self.settings);
+        let pace = M::pace(&cx.env.settings);
         let mut given_up = false;
         for delivery in &mut fuzzy.deliveries {
             if *left == 0 {
@@ -259,7 +304,7 @@ impl HomeState {
             requests += 1;
             delivery.number = requests;
             delivery.due_ms = now_ms + pace.timeout_ms;
-            self.counters.fuzzy_pushes += 1;
+            cx.env.counters.fuzzy_pushes += 1;
             let request_id = id::of_connection(requests);
             let body = match &delivery.what {
                 Payload::Change { name, change } => M::change(request_id, name, *change),
@@ -269,72 +314,95 @@ impl HomeState {
         }
         connection.requests = requests;
         if given_up {
-            return self.close(conn, CloseReason::TooSlow, turn);
+            return Err(Close(conn, CloseReason::TooSlow));
         }
-        self.arm_fuzzy::<M>(slot, now_ms);
+        self.arm_fuzzy(cx, slot, now_ms);
+        Ok(())
     }
 
     /// A timer entry of a connection's messages expired.
-    pub(crate) fn fuzzy_due<M: FuzzyModule>(&mut self, slot: u32, tick: Tick) {
-        let Some(fuzzy) = self.fuzzy_of::<M>(slot) else { return };
+    pub(crate) fn fuzzy_due(&mut self, cx: &mut Context, slot: u32, tick: Tick) {
+        let Some(fuzzy) = fuzzy_of::<M>(&mut cx.conns, slot) else { return };
         if fuzzy.timer == tick {
             fuzzy.timer = NO_TICK;
-            self.resume_fuzzy::<M>(slot);
+            self.resume_fuzzy(cx, slot);
         }
     }
 
     /// Queues a connection to be looked at in the next round.
-    pub(crate) fn resume_fuzzy<M: FuzzyModule>(&mut self, slot: u32) {
-        if self.phase == Phase::Stopping {
+    pub(crate) fn resume_fuzzy(&mut self, cx: &mut Context, slot: u32) {
+        if cx.env.phase == Phase::Stopping {
             return;
         }
-        let Some(fuzzy) = self.fuzzy_of::<M>(slot) else { return };
+        let Some(fuzzy) = fuzzy_of::<M>(&mut cx.conns, slot) else { return };
         if !std::mem::replace(&mut fuzzy.queued, true) {
-            M::patterns(self).look_at(slot);
+            self.patterns.look_at(slot);
         }
     }
 
     /// A client answered a fuzzy watch message.
-    pub(crate) fn fuzzy_acknowledged<M: FuzzyModule>(
+    pub(crate) fn fuzzy_acknowledged(
         &mut self,
+        cx: &mut Context,
         conn: ConnKey,
         number: u64,
         accepted: bool,
         turn: &mut Turn<'_>,
     ) {
-        let pace = M::pace(&self.settings);
-        if let Some(fuzzy) = self.fuzzy_of::<M>(conn.slot) {
+        let pace = M::pace(&cx.env.settings);
+        if let Some(fuzzy) = fuzzy_of::<M>(&mut cx.conns, conn.slot) {
             fuzzy.acknowledged(number, accepted, &pace, turn.lived_ms);
-            self.arm_fuzzy::<M>(conn.slot, turn.lived_ms);
+            self.arm_fuzzy(cx, conn.slot, turn.lived_ms);
         }
     }
 
     /// Makes sure that a connection's next message is sent in time: in this turn, or by a timer
     /// entry.
-    fn arm_fuzzy<M: FuzzyModule>(&mut self, slot: u32, now_ms: u64) {
-        let Some(fuzzy) = self.fuzzy_of::<M>(slot) else { return };
+    fn arm_fuzzy(&mut self, cx: &mut Context, slot: u32, now_ms: u64) {
+        let Some(fuzzy) = fuzzy_of::<M>(&mut cx.conns, slot) else { return };
         let Some(due) = fuzzy.next_ms() else { return };
         if due <= now_ms {
-            return self.resume_fuzzy::<M>(slot);
+            return self.resume_fuzzy(cx, slot);
         }
         let timer = fuzzy.timer;
-        if !self.wheel.covers(timer, due) {
-            let tick = self.wheel.insert(due, M::timer(slot));
-            self.fuzzy_of::<M>(slot).expect("looked at above").timer = tick;
+        if !cx.env.wheel.covers(timer, due) {
+            let tick = cx.env.wheel.insert(due, M::timer(slot));
+            fuzzy_of::<M>(&mut cx.conns, slot).expect("looked at above").timer = tick;
         }
     }
 
-    pub(crate) fn within_bound_or_close<M: FuzzyModule>(&mut self, slot: u32, turn: &mut Turn<'_>) {
-        let Some(fuzzy) = self.fuzzy_of::<M>(slot) else { return };
+    pub(crate) fn within_bound_or_close(
+        &mut self,
+        cx: &mut Context,
+        slot: u32,
+    ) -> Result<(), Close> {
+        let Some(fuzzy) = fuzzy_of::<M>(&mut cx.conns, slot) else { return Ok(()) };
         if fuzzy.deliveries.len() > FUZZY_DELIVERIES_PER_CONNECTION_MAX
-            && let Some(conn) = self.table.key_at(slot)
+            && let Some(conn) = cx.conns.table().key_at(slot)
         {
-            self.close(conn, CloseReason::TooSlow, turn);
+            return Err(Close(conn, CloseReason::TooSlow));
         }
+        Ok(())
     }
 
-    pub(crate) fn fuzzy_of<M: FuzzyModule>(&mut self, slot: u32) -> Option<&mut Fuzzy<M::Name>> {
-        M::of(self.table.at_mut(slot)?.links.as_mut()?).as_deref_mut()
+    /// Ends the fuzzy watches of a connection for which its user has no permission any more.
+    pub(crate) fn end_forbidden(&mut self, cx: &mut Context, conn: ConnKey, turn: &mut Turn<'_>) {
+        let Some(connection) = cx.conns.get_mut(conn) else { return };
+        if connection.user == END {
+            return;
+        }
+        let Some(fuzzy) = connection.links.as_mut().and_then(|links| M::of(links).as_ref()) else {
+            return;
+        };
+        let patterns: Vec<Box<str>> = fuzzy.patterns().map(Into::into).collect();
+        for pattern in patterns {
+            let (connection, resource) = (cx.conns.at(conn.slot), watched(&pattern, M::KIND));
+            if !cx.conns.may_read(connection, &cx.env.config_tables, &resource) {
+                cx.env.counters.withheld += 1;
+                self.unwatch(cx, conn, &pattern);
+                M::ended(cx, conn, pattern, turn);
+            }
+        }
     }
 }
 

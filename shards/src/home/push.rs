@@ -1,4 +1,11 @@
-//! Pushes to clients: subscriptions with acknowledgements and retries, and fuzzy watches.
+//! Pushes to clients: subscriptions with acknowledgements and retries.
+//!
+//! [`Subscriptions`] decides when each subscriber of a service or listener of a config is sent a
+//! change. Invariants:
+//!
+//! * A subscription is in its topic's list and in its connection's list, and is removed before the
+//!   connection is. A topic exists only while it has subscribers.
+//! * Queues and timers may refer to removed or reused records; the record decides what is due.
 
 pub mod ack;
 pub mod fan_out;
@@ -12,3 +19,41 @@ pub mod subscribe;
 pub mod subscription;
 pub mod trace;
 pub mod window;
+
+use crate::budget::usage::Ledger;
+use crate::containers::index::Index;
+use crate::containers::slab::Slab;
+use crate::home::push::module::PushModule;
+use crate::home::push::subscription::{SubscribedTopic, Subscription};
+use crate::home::push::window::Window;
+use std::collections::VecDeque;
+
+/// All subscriptions of one home core to topics of one module.
+pub struct Subscriptions<M: PushModule> {
+    records: Slab<Subscription<M>>,
+    topics: Slab<SubscribedTopic<M>>,
+    /// Index of `records` by connection slot and topic.
+    pairs: Index,
+    /// Index of `topics` by key.
+    by_key: Index,
+    /// Single subscriptions to look at. May contain numbers that were removed or reused; looking at
+    /// them is harmless.
+    ready: VecDeque<u32>,
+    /// Topics whose subscribers are being notified, in turn. May contain outdated numbers, too.
+    fanning: VecDeque<u32>,
+    /// Replaces `ready` and `fanning` for large topics.
+    window: Window,
+    ledger: Ledger,
+    /// Filters of the subscriptions.
+    filters: M::Filters,
+    /// Bytes of this turn's pushes that were built for a single subscriber.
+    copied_bytes: usize,
+    /// Numbers of the subscriptions that are withheld from their users.
+    withheld: Vec<u32>,
+}
+
+/// What is left of the limits of one drain.
+pub(crate) struct PushBudget {
+    pub left: usize,
+    visits: usize,
+}

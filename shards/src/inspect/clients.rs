@@ -41,11 +41,11 @@ impl HomeState {
             },
             None => (None, INSPECTION_VISITS_MAX),
         };
-        let end = self.table.slots();
+        let end = self.cx.conns.table().slots();
         let last = from.saturating_add(visits as u32).min(end);
         let (mut rows, mut slot) = (Vec::new(), from);
         while slot < last && rows.len() < INSPECTION_ROWS_MAX {
-            let connection = self.table.at(slot).filter(|connection| {
+            let connection = self.cx.conns.at(slot).filter(|connection| {
                 connection.stage == Stage::Registered
                     && id_ms.is_none_or(|id_ms| connection.id_ms == id_ms)
                     && id.is_none_or(|id| connection.id() == id)
@@ -67,9 +67,9 @@ impl HomeState {
         slot: u32,
         connection: &Connection,
     ) -> Option<ConnectionRow> {
-        let profile = self.profile_of(connection)?;
+        let profile = self.cx.conns.profile_of(connection)?;
         Some(ConnectionRow {
-            conn: self.table.key_of(slot, connection),
+            conn: self.cx.conns.table().key_of(slot, connection),
             id: connection.id(),
             client_ip: connection.client_ip_text(),
             remote_ip: connection.peer_ip().to_string(),
@@ -89,7 +89,7 @@ impl HomeState {
 
     pub(crate) fn look_at_ids(&self, clock: Clock, conns: &[ConnKey]) -> InspectionReply {
         let of = |conn: &ConnKey| {
-            let connection = self.table.get(*conn);
+            let connection = self.cx.conns.get(*conn);
             let row = |it: &Connection| (it.id(), clock.unix_at(it.last_active_ms));
             connection.map(row).unwrap_or_default()
         };
@@ -97,7 +97,7 @@ impl HomeState {
     }
 
     pub(crate) fn look_at_published(&self, conn: ConnKey, from: u32) -> InspectionReply {
-        let links = self.table.get(conn).and_then(|connection| connection.links.as_deref());
+        let links = self.cx.conns.get(conn).and_then(|connection| connection.links.as_deref());
         let Some(links) = links else {
             return InspectionReply::Published { services: Vec::new(), next: None };
         };
@@ -109,7 +109,8 @@ impl HomeState {
 
     pub(crate) fn look_at_subscribed(&self, conn: ConnKey, from: Option<u32>) -> InspectionReply {
         let mut rows = Vec::new();
-        let first = self.table.get(conn).map_or(END, |connection| connection.subscriptions.first);
+        let first =
+            self.cx.conns.get(conn).map_or(END, |connection| connection.subscriptions.first);
         let mut index = from.unwrap_or(first);
         while index != END {
             if rows.len() >= INSPECTION_ROWS_MAX {
@@ -118,7 +119,7 @@ impl HomeState {
             }
             // The subscription may have ended since the last query, and another client may use its
             // record.
-            let record = self.subscriptions.records.get(index);
+            let record = self.subscriptions.records().get(index);
             let Some(record) = record.filter(|record| record.conn == conn.slot) else { break };
             rows.extend(self.follower_row(index));
             index = record.next;
@@ -128,28 +129,31 @@ impl HomeState {
 
     pub(crate) fn look_at_listened(&self, conn: ConnKey, from: Option<u32>) -> InspectionReply {
         let mut rows = Vec::new();
-        let links = self.table.get(conn).and_then(|connection| connection.links.as_deref());
+        let links = self.cx.conns.get(conn).and_then(|connection| connection.links.as_deref());
         let mut index = from.unwrap_or(links.map_or(END, |links| links.listeners.first));
         while index != END && rows.len() < INSPECTION_ROWS_MAX {
             // As for subscriptions: the record may be another client's by now.
-            let record = self.listeners.records.get(index);
+            let record = self.listeners.notifications().records().get(index);
             let Some(record) = record.filter(|record| record.conn == conn.slot) else {
                 return InspectionReply::Listened { rows, next: None };
             };
-            rows.push((self.listeners.topic_of(index).key.clone(), record.client.md5));
+            rows.push((
+                self.listeners.notifications().topic_of(index).key.clone(),
+                record.client.md5,
+            ));
             index = record.next;
         }
         InspectionReply::Listened { rows, next: (index != END).then_some(index) }
     }
 
     fn follower_row(&self, index: u32) -> Option<FollowerRow> {
-        let record = self.subscriptions.records.get(index)?;
-        let connection = self.table.at(record.conn)?;
-        let profile = self.profile_of(connection)?;
-        let filter = self.filters.get(record.client);
+        let record = self.subscriptions.records().get(index)?;
+        let connection = self.cx.conns.at(record.conn)?;
+        let profile = self.cx.conns.profile_of(connection)?;
+        let filter = self.subscriptions.filters().get(record.client);
         let app = if &*profile.app == "-" { NO_APP.into() } else { profile.app.clone() };
         Some(FollowerRow {
-            service: self.subscriptions.topics.get(record.topic)?.key.clone(),
+            service: self.subscriptions.topics().get(record.topic)?.key.clone(),
             id: connection.id(),
             ip: connection.client_ip_text(),
             port: 0,
@@ -161,7 +165,7 @@ impl HomeState {
 
     /// The subscribers of the service with this number, if it matches.
     fn followers_of(&self, which: &FollowerFilter, number: u32) -> Option<&[u32]> {
-        let service = self.subscriptions.topics.get(number)?;
+        let service = self.subscriptions.topics().get(number)?;
         which.is_it(&service.key).then_some(&service.subscribers[..])
     }
 
@@ -171,7 +175,7 @@ impl HomeState {
             FollowerFilter::One(key) => {
                 self.subscriptions.topic(key).map_or((0, 0), |at| (at, at + 1))
             }
-            FollowerFilter::Like { .. } => (0, self.subscriptions.topics.end()),
+            FollowerFilter::Like { .. } => (0, self.subscriptions.topics().end()),
         }
     }
 }

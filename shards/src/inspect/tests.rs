@@ -124,14 +124,14 @@ fn listeners_and_what_they_said_they_have() {
     let topic = Topic::Config(key.clone());
     let conn = bench.client(1);
     let md5 = Some(Md5::of("x"));
-    bench.home.listen(conn, &key, Listener::new(md5, false), true);
+    bench.home.listeners.listen(&mut bench.home.cx, conn, &key, Listener::new(md5, false), true);
     let change = crate::durable::state::Change { key: key.clone(), told: true, presence: None };
     bench.home.configs_changed(&[change]);
     let ids = pushed(&bench.drain());
     bench.now_ms += 7;
     bench.ack(conn, ids[0], true);
     assert!(matches!(told(&bench, &topic).subscribers[0].stage, Stage::Repeats { .. }));
-    bench.home.listen(conn, &key, Listener::new(md5, false), true);
+    bench.home.listeners.listen(&mut bench.home.cx, conn, &key, Listener::new(md5, false), true);
     let seen = told(&bench, &topic);
     let one = &seen.subscribers[0];
     assert_eq!((one.has, one.stage), (md5, Stage::Settled));
@@ -408,7 +408,7 @@ fn one_connection_is_found_by_its_whole_id() {
     bench.connect(5_001);
     let now = Now { tick_ms: bench.now_ms, unix_ms: 1_700_000_000_000 };
     let clock = Clock { now, lived_ms: bench.now_ms };
-    let id = bench.home.table.get(conn).expect("it is there").id();
+    let id = bench.home.cx.conns.get(conn).expect("it is there").id();
     let InspectionReply::Connections { rows, next: None } =
         bench.home.look_at_connections(clock, Some(&id), 0)
     else {

@@ -42,7 +42,7 @@ fn rows_of_the_pipeline_in_their_order() {
     let (kind, text, delay) = reply(&bench.call(conn, 3, Request::HealthCheck));
     assert_eq!((kind, delay), ("HealthCheckResponse", 0));
     assert!(text.contains("\"resultCode\":200"));
-    let refusals = bench.home.counters.refusals;
+    let refusals = bench.home.cx.env.counters.refusals;
     assert_eq!((refusals.starting, refusals.unregistered, refusals.malformed), (2, 1, 2));
 }
 
@@ -113,7 +113,7 @@ fn refusals_of_the_rules_are_typed_answers() {
     let (kind, text, delay) = reply(&bench.register(conn, &service, "registerInstance"));
     assert_eq!((kind, delay), ("InstanceResponse", 0));
     assert!(text.contains("Param check invalid"), "{text}");
-    assert_eq!(bench.home.counters.refusals.invalid, 1);
+    assert_eq!(bench.home.cx.env.counters.refusals.invalid, 1);
 }
 
 #[test]
@@ -131,8 +131,8 @@ fn a_full_lane_refuses_late_and_takes_again_after_an_answer() {
     assert!(text.contains("\"errorCode\":503"), "{text}");
     let (kind, _, _) = reply(&bench.subscribe(conn, &service(1), true));
     assert_eq!(kind, "SubscribeServiceResponse");
-    assert_eq!(bench.home.subscriptions.records.len(), 0, "refused before anything was recorded");
-    assert_eq!(bench.home.counters.refusals.lane_full, 2);
+    assert_eq!(bench.home.subscriptions.records().len(), 0, "refused before anything was recorded");
+    assert_eq!(bench.home.cx.env.counters.refusals.lane_full, 2);
 
     let effects = bench.handle(Message::Disconnected { conn });
     assert_eq!(requests(&effects).len(), 0, "the withdraw waits behind the publishes");

@@ -3,7 +3,9 @@
 use crate::config::gray::{ConnectionLabels, Labels};
 use crate::durable::answer::{Answer, Uncommitted};
 use crate::home::HomeState;
+use crate::home::conns::Connections;
 use crate::home::conns::connection::Connection;
+use crate::home::env::Env;
 use crate::home::requests::Outcome;
 use crate::home::turn::Turn;
 use crate::limits::REFUSED_DELAY_MS;
@@ -40,14 +42,17 @@ impl HomeState {
         command: Bytes,
         turn: &mut Turn<'_>,
     ) -> Outcome {
-        let durable = self.with_room(self.map.durable(), turn)?;
-        self.lanes.send(durable, CoreRequest::Propose { waiter, purpose, command }, turn);
+        let durable = self.with_room(self.cx.env.map.durable(), turn)?;
+        self.cx.env.lanes.send(durable, CoreRequest::Propose { waiter, purpose, command }, turn);
         Ok(None)
     }
+}
 
+impl Connections {
     /// The Raft core's answer to a command.
     pub(crate) fn proposed(
         &mut self,
+        env: &mut Env,
         waiter: Waiter,
         purpose: Purpose,
         outcome: &Result<Answer, Uncommitted>,
@@ -66,8 +71,8 @@ impl HomeState {
         } else {
             match outcome {
                 Ok(Answer::Done { .. } | Answer::Lock(_)) => {}
-                Ok(Answer::Refused(_)) => self.counters.configs.refused += 1,
-                Err(_) => self.counters.configs.unready += 1,
+                Ok(Answer::Refused(_)) => env.counters.configs.refused += 1,
+                Err(_) => env.counters.configs.unready += 1,
             }
             response::config::proposed(purpose, outcome)
         };
@@ -78,8 +83,8 @@ impl HomeState {
 
     /// `tag` is that of the request; it overrides the connection's.
     pub(crate) fn who<'a>(&'a self, waiter: Waiter, tag: Option<&'a str>) -> ClientLabels<'a> {
-        let connection = self.table.get(waiter.conn);
-        let profile = connection.map(|connection| self.profiles.get(connection.profile));
+        let connection = self.get(waiter.conn);
+        let profile = connection.map(|connection| self.profile(connection));
         ClientLabels { client_ip: self.client_ip(waiter), tag, profile }
     }
 
@@ -91,7 +96,7 @@ impl HomeState {
     }
 
     pub(crate) fn client_ip(&self, waiter: Waiter) -> String {
-        self.table.get(waiter.conn).map(Connection::client_ip_text).unwrap_or_default()
+        self.get(waiter.conn).map(Connection::client_ip_text).unwrap_or_default()
     }
 }
 

@@ -31,7 +31,7 @@ impl ConfigFixture {
     pub fn starting(settings: Settings) -> Self {
         let tables = Arc::new(Tables::default());
         let mut bench = Fixture::new(settings);
-        bench.home.config_tables = tables.clone();
+        bench.home.cx.env.config_tables = tables.clone();
         Self { bench, state: State::new(tables) }
     }
 
@@ -129,7 +129,7 @@ impl ConfigFixture {
         use crate::validate::config::Caller;
         let now = Now { tick_ms: 1, unix_ms: 1_795_264_950_755 };
         let asker = Caller { client_ip: "192.0.2.9", user: "", now };
-        let rules = &self.bench.home.settings.config;
+        let rules = &self.bench.home.cx.env.settings.config;
         let command = match Request::parse(kind, json.as_bytes()).unwrap().unwrap() {
             Request::ConfigPublish(request) => {
                 validate::config::publish(&request, None, self.state.tables(), rules, asker)

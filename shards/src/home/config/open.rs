@@ -5,7 +5,9 @@ use crate::config::md5::md5_of;
 use crate::durable::admission;
 use crate::durable::command::{CapacityDraft, Command, GrayDraft, NamespaceDraft};
 use crate::home::HomeState;
+use crate::home::config::ConfigListeners;
 use crate::home::conns::connection::Connection;
+use crate::home::context::Context;
 use crate::home::push::notify::Listener;
 use crate::home::turn::Turn;
 use crate::key::{Core, Owner};
@@ -37,28 +39,32 @@ impl HomeState {
             Call::RemoveGray { request, by } => {
                 let asker = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
                 let command =
-                    validate::config::remove_gray(&request, &self.settings.config, asker)?;
-                self.counters.configs.removes += 1;
+                    validate::config::remove_gray(&request, &self.cx.env.settings.config, asker)?;
+                self.cx.env.counters.configs.removes += 1;
                 self.propose_for(by.purpose, ticket, command, turn)
             }
             Call::Remove { request, by } => {
                 let asker = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
-                let command = validate::config::remove(&request, &self.settings.config, asker)?;
-                self.counters.configs.removes += 1;
+                let command =
+                    validate::config::remove(&request, &self.cx.env.settings.config, asker)?;
+                self.cx.env.counters.configs.removes += 1;
                 self.propose_for(by.purpose, ticket, command, turn)
             }
             Call::RegistryPublish { request, by } => {
                 let asker = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
-                let (tables, rules) = (&self.config_tables, &self.settings.config);
+                let (tables, rules) = (&self.cx.env.config_tables, &self.cx.env.settings.config);
                 let command = validate::config::registry_publish(&request, tables, rules, asker)?;
-                self.counters.configs.publishes += 1;
+                self.cx.env.counters.configs.publishes += 1;
                 self.propose_for(by.purpose, ticket, command, turn)
             }
             Call::RegistryRemove { request, by } => {
                 let asker = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
-                let command =
-                    validate::config::registry_remove(&request, &self.settings.config, asker)?;
-                self.counters.configs.removes += 1;
+                let command = validate::config::registry_remove(
+                    &request,
+                    &self.cx.env.settings.config,
+                    asker,
+                )?;
+                self.cx.env.counters.configs.removes += 1;
                 self.propose_for(by.purpose, ticket, command, turn)
             }
             Call::Namespace { id, name, description, exists } => {
@@ -74,17 +80,17 @@ impl HomeState {
                 let draft = CapacityDraft { at_ms: turn.now.unix_ms, scope, id: &id, sizes };
                 self.propose_open(ticket, Command::SetCapacity(draft).encode(), turn)
             }
-            Call::Poll(poll) => self.poll(ticket, *poll, turn),
+            Call::Poll(poll) => self.listeners.poll(&mut self.cx, ticket, *poll, turn),
             Call::Leave => {
-                self.polls.leave(ticket, &self.config_tables);
+                self.listeners.leave_poll(&mut self.cx, ticket);
                 Ok(())
             }
             Call::Listeners { core, of, from } => {
-                let waiter = Waiter::of_ticket(self.table.home(), ticket);
+                let waiter = Waiter::of_ticket(self.cx.conns.table().home(), ticket);
                 self.ask_core(core, CoreRequest::Listeners { waiter, of: Box::new(of), from }, turn)
             }
             Call::QueryClients { core, query } => {
-                let waiter = Waiter::of_ticket(self.table.home(), ticket);
+                let waiter = Waiter::of_ticket(self.cx.conns.table().home(), ticket);
                 let request = CoreRequest::QueryClients { waiter, query: Box::new(query) };
                 self.ask_core(core, request, turn)
             }
@@ -100,9 +106,9 @@ impl HomeState {
         turn: &mut Turn<'_>,
     ) -> Result<(), Refused> {
         let asker = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
-        let (tables, rules) = (&self.config_tables, &self.settings.config);
+        let (tables, rules) = (&self.cx.env.config_tables, &self.cx.env.settings.config);
         let command = validate::config::publish(request, gray, tables, rules, asker)?;
-        self.counters.configs.publishes += 1;
+        self.cx.env.counters.configs.publishes += 1;
         self.propose_for(by.purpose, ticket, command, turn)
     }
 
@@ -114,7 +120,7 @@ impl HomeState {
         turn: &mut Turn<'_>,
     ) -> Result<(), Refused> {
         let caller = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
-        let (tables, rules) = (&self.config_tables, &self.settings.config);
+        let (tables, rules) = (&self.cx.env.config_tables, &self.cx.env.settings.config);
         validate::read::serving(tables)?;
         let command = validate::batch::command(batch, tables, rules, caller)?;
         if batch.dry_run {
@@ -124,8 +130,8 @@ impl HomeState {
         }
         for item in &batch.items {
             match item.action {
-                BatchAction::Publish => self.counters.configs.publishes += 1,
-                BatchAction::Delete => self.counters.configs.removes += 1,
+                BatchAction::Publish => self.cx.env.counters.configs.publishes += 1,
+                BatchAction::Delete => self.cx.env.counters.configs.removes += 1,
                 BatchAction::Keep | BatchAction::Claim => {}
             }
         }
@@ -138,14 +144,14 @@ impl HomeState {
         core_request: CoreRequest,
         turn: &mut Turn<'_>,
     ) -> Result<(), Refused> {
-        if core.0 >= self.map.cores {
+        if core.0 >= self.cx.env.map.cores {
             return Err(Refused::invalid("invalid core number"));
         }
         let to = Owner(core);
-        if !self.lanes.has_room(to, turn) {
+        if !self.cx.env.lanes.has_room(to, turn) {
             return Err(Refused::busy("Server is busy, please try again later."));
         }
-        self.lanes.send(to, core_request, turn);
+        self.cx.env.lanes.send(to, core_request, turn);
         Ok(())
     }
 
@@ -167,26 +173,28 @@ impl HomeState {
         turn: &mut Turn<'_>,
     ) -> Result<(), Refused> {
         if purpose == Purpose::OpenMany {
-            validate::config::bulk(&command, &self.config_tables)?;
+            validate::config::bulk(&command, &self.cx.env.config_tables)?;
         }
-        let durable = self.map.durable();
-        if !self.lanes.has_room(durable, turn) {
+        let durable = self.cx.env.map.durable();
+        if !self.cx.env.lanes.has_room(durable, turn) {
             return Err(Refused::busy("Server is busy, please try again later."));
         }
-        let waiter = Waiter::of_ticket(self.table.home(), ticket);
-        self.lanes.send(durable, CoreRequest::Propose { waiter, purpose, command }, turn);
+        let waiter = Waiter::of_ticket(self.cx.conns.table().home(), ticket);
+        self.cx.env.lanes.send(durable, CoreRequest::Propose { waiter, purpose, command }, turn);
         Ok(())
     }
+}
 
+impl ConfigListeners {
     /// The listeners on this core from a position on: connections, and at the end held polls. An
     /// address with several listeners is contained several times.
-    pub(crate) fn listeners_of(&self, of: &ListenerFilter, from: u32) -> Answer {
-        let (mut found, records) = (Vec::new(), &self.listeners.records);
+    pub(crate) fn listeners_of(&self, cx: &Context, of: &ListenerFilter, from: u32) -> Answer {
+        let (mut found, records) = (Vec::new(), &self.listeners.records());
         let last = from.saturating_add(INSPECTION_VISITS_MAX as u32);
-        let ip = |conn| self.table.at(conn).map(Connection::client_ip_text).unwrap_or_default();
+        let ip = |conn| cx.conns.at(conn).map(Connection::client_ip_text).unwrap_or_default();
         let end = match of {
             ListenerFilter::Config(key) => {
-                let config = self.listeners.topic(key).map(|at| &self.listeners.topics[at]);
+                let config = self.listeners.topic(key).map(|at| &self.listeners.topics()[at]);
                 let all = config.map_or(&[][..], |config| &config.subscribers);
                 let step = all.iter().take(last as usize).skip(from as usize);
                 let step = step.map(|index| &records[*index]);
@@ -196,7 +204,7 @@ impl HomeState {
             ListenerFilter::Client(wanted) => {
                 let step = (from..last.min(records.end())).filter_map(|index| records.get(index));
                 found.extend(step.filter(|it| *ip(it.conn) == **wanted).map(|it| {
-                    (group_key(&self.listeners.topics[it.topic].key), md5_text(&it.client))
+                    (group_key(&self.listeners.topics()[it.topic].key), md5_text(&it.client))
                 }));
                 records.end()
             }

@@ -12,7 +12,23 @@ use crate::key::{ConfigKey, ConfigName, SLOTS};
 use crate::limits::SCAN_SLOTS_PER_TURN;
 use crate::message::waiter::Waiter;
 use crate::naming::fuzzy::{Pattern, Watch};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
+
+/// Scans of the config tables in progress. Each processes a slice in its turn.
+#[derive(Debug, Default)]
+pub(crate) struct Scans {
+    scans: VecDeque<Scan>,
+}
+
+impl Scans {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.scans.is_empty()
+    }
+
+    pub(crate) fn clear(&mut self) {
+        self.scans.clear();
+    }
+}
 
 /// A scan of the tables for one new watch.
 #[derive(Debug)]

@@ -3,7 +3,6 @@
 use crate::containers::slab::END;
 use crate::home::conns::published::Published;
 use crate::home::fuzzy::delivery::Fuzzy;
-use crate::home::push::subscription::List;
 use crate::key::{ConfigKey, ConnKey, ServiceKey};
 use crate::wheel::{NO_TICK, Tick};
 use nacre_proto::quirks::Quirks;
@@ -169,6 +168,20 @@ impl Connection {
     pub fn next_request(&mut self) -> u64 {
         self.requests += 1;
         self.requests
+    }
+}
+
+/// The subscriptions of one connection to topics of one module.
+#[derive(Debug, Clone, Copy)]
+pub struct List {
+    /// [`END`] for none.
+    pub first: u32,
+    pub count: u32,
+}
+
+impl Default for List {
+    fn default() -> Self {
+        Self { first: END, count: 0 }
     }
 }
 

@@ -4,9 +4,10 @@
 //! (`architecture.md`, "The contract between home and owner", 6). Activity only stores a time;
 //! timer entries check it.
 
-use crate::home::HomeState;
 use crate::home::conns::connection::{Connection, Stage, Waiting};
 use crate::home::conns::table::Table;
+use crate::home::conns::{Close, Connections};
+use crate::home::env::Env;
 use crate::home::push::id;
 use crate::home::turn::{Phase, Turn};
 use crate::key::ConnKey;
@@ -83,42 +84,54 @@ impl Table {
     }
 }
 
-impl HomeState {
+impl Connections {
     /// Makes sure that a timer entry expires at the connection's deadline.
-    pub(crate) fn arm_connection(&mut self, slot: u32, now_ms: u64) {
+    pub(crate) fn arm_connection(&mut self, env: &mut Env, slot: u32, now_ms: u64) {
         let Some(connection) = self.table.at(slot) else { return };
-        let Some(deadline) = connection.deadline(&self.settings, now_ms) else { return };
+        let Some(deadline) = connection.deadline(&env.settings, now_ms) else { return };
         let deadline = deadline.next_multiple_of(ROUND_MS);
-        if !self.wheel.covers(connection.timer, deadline) {
-            let tick = self.wheel.insert(deadline, Timer::Connection(slot));
+        if !env.wheel.covers(connection.timer, deadline) {
+            let tick = env.wheel.insert(deadline, Timer::Connection(slot));
             self.table.at_mut(slot).expect("looked at above").timer = tick;
         }
     }
 
     /// A timer entry of a connection expired.
-    pub(crate) fn connection_due(&mut self, slot: u32, tick: Tick, turn: &mut Turn<'_>) {
+    pub(crate) fn connection_due(
+        &mut self,
+        env: &mut Env,
+        slot: u32,
+        tick: Tick,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), Close> {
         let now_ms = turn.lived_ms;
-        let Some(connection) = self.table.at_mut(slot) else { return };
+        let Some(connection) = self.table.at_mut(slot) else { return Ok(()) };
         if connection.timer != tick {
-            return;
+            return Ok(());
         }
         connection.timer = NO_TICK;
         let connection = self.table.at(slot).expect("looked at above");
         let conn = self.table.key_of(slot, connection);
-        match connection.deadline(&self.settings, now_ms) {
+        match connection.deadline(&env.settings, now_ms) {
             None => {}
-            Some(deadline) if deadline > now_ms => self.arm_connection(slot, now_ms),
-            Some(_) => self.connection_late(conn, turn),
+            Some(deadline) if deadline > now_ms => self.arm_connection(env, slot, now_ms),
+            Some(_) => self.connection_late(env, conn, turn)?,
         }
+        Ok(())
     }
 
-    fn connection_late(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
+    fn connection_late(
+        &mut self,
+        env: &mut Env,
+        conn: ConnKey,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), Close> {
         let now_ms = turn.lived_ms;
-        let Some(connection) = self.table.get_mut(conn) else { return };
-        let congested_ms = u64::from(self.settings.congested_ms);
+        let Some(connection) = self.table.get_mut(conn) else { return Ok(()) };
+        let congested_ms = u64::from(env.settings.congested_ms);
         let reason = match (connection.stage, connection.waiting) {
             (Stage::Accepted, _) => CloseReason::NeverSetUp,
-            (_, Waiting::Reset) => self.phase.reset_reason(),
+            (_, Waiting::Reset) => env.phase.reset_reason(),
             (_, Waiting::Detection)
                 if expand_deadline(connection.waiting_until, now_ms) <= now_ms =>
             {
@@ -131,105 +144,108 @@ impl HomeState {
             }
             (_, Waiting::OptionalReset) => {
                 connection.waiting = Waiting::Nothing;
-                return self.arm_connection(conn.slot, now_ms);
+                self.arm_connection(env, conn.slot, now_ms);
+                return Ok(());
             }
-            _ => return self.detect(conn, turn),
+            _ => {
+                self.detect(env, conn, turn);
+                return Ok(());
+            }
         };
-        self.close(conn, reason, turn);
+        Err(Close(conn, reason))
     }
 
     /// Sends a detection request to a silent client. A congested connection gets none, but the same
     /// time to show activity.
-    fn detect(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
+    fn detect(&mut self, env: &mut Env, conn: ConnKey, turn: &mut Turn<'_>) {
         let now_ms = turn.lived_ms;
         let Some(connection) = self.table.get_mut(conn) else { return };
         let number = connection.next_request();
         connection.waiting = Waiting::Detection;
         connection.waiting_number = number as u32;
-        connection.waiting_until = (now_ms as u32).wrapping_add(self.settings.detection_ms);
-        self.counters.detections += 1;
+        connection.waiting_until = (now_ms as u32).wrapping_add(env.settings.detection_ms);
+        env.counters.detections += 1;
         if !connection.congested {
             let body = response::naming::client_detection(id::of_connection(number));
             turn.effects.push(Effect::Push { conn, body });
         }
-        self.arm_connection(conn.slot, now_ms);
+        self.arm_connection(env, conn.slot, now_ms);
     }
 
     /// Handles the answer to a request about the connection itself. Returns false if it was the
     /// answer to something else.
     pub(crate) fn connection_acknowledged(
         &mut self,
+        env: &mut Env,
         conn: ConnKey,
         number: u64,
         accepted: bool,
         turn: &mut Turn<'_>,
-    ) -> bool {
-        let Some(connection) = self.table.get_mut(conn) else { return false };
+    ) -> Result<bool, Close> {
+        let Some(connection) = self.table.get_mut(conn) else { return Ok(false) };
         if connection.waiting_number != number as u32 {
-            return false;
+            return Ok(false);
         }
         match connection.waiting {
-            Waiting::Nothing => return false,
+            Waiting::Nothing => return Ok(false),
             Waiting::OptionalReset => {}
             // The Java SDK acknowledges before it reconnects, and takes a close in between for a
             // failure. It then reconnects twice, and drops what it has registered on the way.
             Waiting::Reset
-                if self.settings.has_peers
+                if env.settings.has_peers
                     && connection.loses_state_on_close()
-                    && !self.settings.has_bug(PlantedBug::RedirectClosesEarly) =>
+                    && !env.settings.has_bug(PlantedBug::RedirectClosesEarly) =>
             {
                 connection.waiting_number = connection.next_request() as u32;
                 connection.waiting_until = (turn.lived_ms as u32).wrapping_add(REDIRECT_TIMEOUT_MS);
             }
-            Waiting::Reset => self.close(conn, self.phase.reset_reason(), turn),
+            Waiting::Reset => return Err(Close(conn, env.phase.reset_reason())),
             Waiting::Detection if accepted => connection.active(turn.lived_ms),
-            Waiting::Detection => self.close(conn, CloseReason::Ejected, turn),
+            Waiting::Detection => return Err(Close(conn, CloseReason::Ejected)),
         }
-        true
+        Ok(true)
     }
 
-    /// The connection became congested, or is no longer congested.
-    pub(crate) fn congestion(&mut self, conn: ConnKey, congested: bool, turn: &mut Turn<'_>) {
-        let Some(connection) = self.table.get_mut(conn) else { return };
+    /// The connection became congested, or is no longer congested. Returns true if pushes resume.
+    pub(crate) fn congestion(
+        &mut self,
+        env: &mut Env,
+        conn: ConnKey,
+        congested: bool,
+        turn: &mut Turn<'_>,
+    ) -> bool {
+        let Some(connection) = self.table.get_mut(conn) else { return false };
         if connection.congested == congested || connection.stage == Stage::Closing {
-            return;
+            return false;
         }
         connection.congested = congested;
         if congested {
             connection.congested_since = turn.lived_ms as u32;
-            self.arm_connection(conn.slot, turn.lived_ms);
-        } else if self.phase != Phase::Stopping {
-            self.resume(conn.slot, turn.lived_ms);
+            self.arm_connection(env, conn.slot, turn.lived_ms);
         }
+        !congested && env.phase != Phase::Stopping
     }
 
-    /// The server stops: from now on nothing is pushed, and closed connections change no list. All
-    /// clients are told to connect elsewhere.
-    pub(crate) fn stop(&mut self) {
-        self.phase = Phase::Stopping;
-        self.reset_from = 0;
-        self.subscriptions.stop();
-        self.patterns.stop();
-        self.listeners.stop();
-        self.config_patterns.stop();
-        self.scans.clear();
-    }
-
-    /// Sends reset requests to the next connections, at most `budget`.
-    pub(crate) fn reset_some(&mut self, budget: usize, turn: &mut Turn<'_>) {
-        let mut left = budget;
-        while left > 0 && self.reset_from < self.table.slots() {
+    /// Sends reset requests to the next connections, at most `left`.
+    pub(crate) fn reset_some(
+        &mut self,
+        env: &mut Env,
+        left: &mut usize,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), Close> {
+        while *left > 0 && self.reset_from < self.table.slots() {
             let slot = self.reset_from;
             self.reset_from += 1;
             if let Some(conn) = self.table.key_at(slot) {
-                self.send_reset(conn, turn);
-                left -= 1;
+                *left -= 1;
+                self.send_reset(env, conn, turn)?;
             }
         }
+        Ok(())
     }
 
     /// Tells some clients to connect elsewhere.
-    pub(crate) fn reset(&mut self, reset: &Reset, turn: &mut Turn<'_>) {
+    pub(crate) fn reset(&mut self, env: &mut Env, reset: &Reset, turn: &mut Turn<'_>) {
         let registered = |connection: &Connection| connection.stage == Stage::Registered;
         // Lock clients are not rebalanced. They do leave a node that cannot write, which names no
         // target, because they cannot renew there.
@@ -246,14 +262,20 @@ impl HomeState {
         for conn in conns.iter().take(INSPECTION_ROWS_MAX) {
             match reset.which {
                 _ if !self.table.get(*conn).is_some_and(registered) => {}
-                Which::Optional => self.send_optional_reset(*conn, reset.to.as_ref(), turn),
-                _ => self.send_reset_to(*conn, reset.to.as_ref(), turn),
+                Which::Optional => self.send_optional_reset(env, *conn, reset.to.as_ref(), turn),
+                _ => self.send_reset_to(env, *conn, reset.to.as_ref(), turn),
             }
         }
     }
 
     /// The client's instances are retained only if it leaves, because it may have no other node.
-    fn send_optional_reset(&mut self, conn: ConnKey, to: Option<&Place>, turn: &mut Turn<'_>) {
+    fn send_optional_reset(
+        &mut self,
+        env: &mut Env,
+        conn: ConnKey,
+        to: Option<&Place>,
+        turn: &mut Turn<'_>,
+    ) {
         let is_free = |it: &&mut Connection| it.waiting == Waiting::Nothing && !it.congested;
         let Some(connection) = self.table.get_mut(conn).filter(is_free) else { return };
         let number = connection.next_request();
@@ -261,42 +283,54 @@ impl HomeState {
         connection.waiting_number = number as u32;
         connection.waiting_until = (turn.lived_ms as u32).wrapping_add(OPTIONAL_REDIRECT_MS);
         push_reset(conn, number, to, turn);
-        self.arm_connection(conn.slot, turn.lived_ms);
+        self.arm_connection(env, conn.slot, turn.lived_ms);
     }
 
     /// Tells a registered client to connect elsewhere; closes a connection without a completed
     /// setup.
-    pub(crate) fn send_reset(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
-        self.send_reset_to(conn, None, turn);
+    pub(crate) fn send_reset(
+        &mut self,
+        env: &mut Env,
+        conn: ConnKey,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), Close> {
+        let stage = self.table.get(conn).map(|connection| connection.stage);
+        if matches!(stage, Some(Stage::Accepted | Stage::WithoutSetup)) {
+            return Err(Close(conn, CloseReason::Stopping));
+        }
+        self.send_reset_to(env, conn, None, turn);
+        Ok(())
     }
 
-    fn send_reset_to(&mut self, conn: ConnKey, to: Option<&Place>, turn: &mut Turn<'_>) {
+    pub(super) fn send_reset_to(
+        &mut self,
+        env: &mut Env,
+        conn: ConnKey,
+        to: Option<&Place>,
+        turn: &mut Turn<'_>,
+    ) {
         let now_ms = turn.lived_ms;
         let Some(connection) = self.table.get_mut(conn) else { return };
-        match (connection.stage, connection.waiting) {
-            (Stage::Closing, _) | (_, Waiting::Reset) => return,
-            (Stage::Accepted | Stage::WithoutSetup, _) => {
-                return self.close(conn, CloseReason::Stopping, turn);
-            }
-            (Stage::Registered, _) => {}
+        if connection.stage != Stage::Registered || connection.waiting == Waiting::Reset {
+            return;
         }
         let number = connection.next_request();
         connection.waiting = Waiting::Reset;
         connection.waiting_number = number as u32;
-        let moves = self.settings.has_peers && connection.loses_state_on_close();
-        let timeout_ms = if moves { REDIRECT_TIMEOUT_MS } else { self.settings.stop_ms };
+        let moves = env.settings.has_peers && connection.loses_state_on_close();
+        let timeout_ms = if moves { REDIRECT_TIMEOUT_MS } else { env.settings.stop_ms };
         connection.waiting_until = (now_ms as u32).wrapping_add(timeout_ms);
         // A stopping node announces its shutdown instead, which covers all of its clients.
-        let links = connection.links.as_deref().filter(|_| self.phase != Phase::Stopping);
+        let links = connection.links.as_deref().filter(|_| env.phase != Phase::Stopping);
         for service in links.into_iter().flat_map(|links| links.published.iter()) {
             let why = Retain::Redirected;
             let request = CoreRequest::Retain { conn, service: service.clone(), why };
-            self.lanes.send_or_queue(self.map.owner(service), request, turn);
+            env.lanes.send_or_queue(env.map.owner(service), request, turn);
         }
         if !connection.congested {
             push_reset(conn, number, to, turn);
         }
-        self.arm_connection(conn.slot, now_ms);
+        self.arm_connection(env, conn.slot, now_ms);
     }
 }
 

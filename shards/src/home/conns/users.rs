@@ -19,12 +19,10 @@ use crate::containers::intern::Interner;
 use crate::containers::slab::END;
 use ahash::RandomState;
 
-/// The users of connections, and what is withheld from them. One for each home core.
+/// The users of connections. One for each home core.
 #[derive(Debug)]
 pub struct ConnectionUsers {
     users: Interner<Subject>,
-    pub subscriptions: Vec<u32>,
-    pub listeners: Vec<u32>,
     /// Epoch of the permissions when the withheld entries were last checked.
     epoch: u64,
     /// Connections in slots below this one have yet to be checked for a revoked user.
@@ -33,13 +31,7 @@ pub struct ConnectionUsers {
 
 impl ConnectionUsers {
     pub fn new(hasher: RandomState) -> Self {
-        Self {
-            users: Interner::new(hasher),
-            subscriptions: Vec::new(),
-            listeners: Vec::new(),
-            epoch: 0,
-            unchecked_slots: 0,
-        }
+        Self { users: Interner::new(hasher), epoch: 0, unchecked_slots: 0 }
     }
 
     /// Drops a connection's reference to its user.

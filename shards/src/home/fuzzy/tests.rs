@@ -174,7 +174,7 @@ fn cancelling_and_leaving_end_it() {
         panic!("{effects:?}")
     };
     assert_eq!(waiter.stream, 0);
-    assert!(bench.home.patterns.is_empty());
+    assert!(bench.home.service_watches.patterns().is_empty());
     bench.tell(CoreReply::NameChanged { service: name(0), change: NameChange::Added });
     assert_eq!(bench.drain(), []);
 }
@@ -187,7 +187,7 @@ fn cancelling_before_the_answer_counts() {
     ask(&mut bench, conn, "CANCEL_WATCH", true);
     reply(&answered(&mut bench, conn, true, vec![(name(0), NameChange::Added)]));
     assert_eq!(bench.pass(3_000), []);
-    assert!(bench.home.patterns.is_empty());
+    assert!(bench.home.service_watches.patterns().is_empty());
 }
 
 #[test]

@@ -13,15 +13,19 @@ fn what_may_not_be_refused_waits_in_order() {
     let sent = bench.turn(|home, turn| {
         for n in 0..limits.requests_max + 3 {
             let service = crate::key::ServiceKey::from_valid("n", "g", &n.to_string());
-            home.lanes.send_or_queue(Owner(OWNER), CoreRequest::Uninterested { service }, turn);
+            home.cx.env.lanes.send_or_queue(
+                Owner(OWNER),
+                CoreRequest::Uninterested { service },
+                turn,
+            );
         }
     });
     assert_eq!(requests(&sent).len(), limits.requests_max);
     assert_eq!(
-        (bench.home.lanes.waiting(), bench.home.lanes.in_flight()),
+        (bench.home.cx.env.lanes.waiting(), bench.home.cx.env.lanes.in_flight()),
         (3, limits.requests_max)
     );
-    assert_eq!(bench.home.lanes.room().collect::<Vec<_>>()[1], 0);
+    assert_eq!(bench.home.cx.env.lanes.room().collect::<Vec<_>>()[1], 0);
 
     bench.tell(CoreReply::Confirmed);
     let effects = bench.drain();
@@ -30,8 +34,8 @@ fn what_may_not_be_refused_waits_in_order() {
 
     bench.tell(CoreReply::Confirmed);
     let effects = bench.turn(|home, turn| {
-        assert!(home.lanes.has_room(Owner(OWNER), turn));
-        home.lanes.send(Owner(OWNER), names("late"), turn);
+        assert!(home.cx.env.lanes.has_room(Owner(OWNER), turn));
+        home.cx.env.lanes.send(Owner(OWNER), names("late"), turn);
     });
     let [CoreRequest::Uninterested { service: next }] = requests(&effects)[..] else { panic!() };
     assert_eq!(
@@ -49,22 +53,26 @@ fn what_may_be_refused_waits_behind_a_crowd_that_leaves() {
     bench.turn(|home, turn| {
         for n in 0..2 * limits.requests_max {
             let service = crate::key::ServiceKey::from_valid("n", "g", &n.to_string());
-            home.lanes.send_or_queue(Owner(OWNER), CoreRequest::Uninterested { service }, turn);
+            home.cx.env.lanes.send_or_queue(
+                Owner(OWNER),
+                CoreRequest::Uninterested { service },
+                turn,
+            );
         }
         for _ in 0..share {
-            assert!(home.lanes.has_room(Owner(OWNER), turn));
-            home.lanes.send(Owner(OWNER), names("patient"), turn);
+            assert!(home.cx.env.lanes.has_room(Owner(OWNER), turn));
+            home.cx.env.lanes.send(Owner(OWNER), names("patient"), turn);
         }
-        assert!(!home.lanes.has_room(Owner(OWNER), turn), "the queue is full");
+        assert!(!home.cx.env.lanes.has_room(Owner(OWNER), turn), "the queue is full");
     });
     // Requests that must not be refused may use the whole lane, the others only their share.
     for _ in 0..2 * limits.requests_max {
         bench.tell(CoreReply::Confirmed);
         bench.drain();
     }
-    assert_eq!(bench.home.lanes.in_flight(), share);
-    assert_eq!(bench.home.lanes.waiting(), 0);
-    bench.turn(|home, turn| assert!(home.lanes.has_room(Owner(OWNER), turn)));
+    assert_eq!(bench.home.cx.env.lanes.in_flight(), share);
+    assert_eq!(bench.home.cx.env.lanes.waiting(), 0);
+    bench.turn(|home, turn| assert!(home.cx.env.lanes.has_room(Owner(OWNER), turn)));
 }
 
 fn names(group: &str) -> CoreRequest {

@@ -5,40 +5,41 @@
 
 use crate::auth::resource::Resource;
 use crate::counts::{Counters, Deliveries};
-use crate::home::HomeState;
-use crate::home::conns::connection::Connection;
-use crate::home::conns::users::ConnectionUsers;
+use crate::home::conns::connection::{Connection, List};
+use crate::home::context::Context;
 use crate::home::fuzzy::{Configs, FuzzyModule, Services};
-use crate::home::push::subscription::{List, Subscriptions};
+use crate::home::push::Subscriptions;
 use crate::message::body::Body;
 use crate::settings::Settings;
 use crate::wheel::Timer;
 use nacre_proto::quirks::Quirks;
 
 /// The data that a push of a module makes its client receive.
-pub trait Payload {
+pub trait Payload: Sized {
     /// Whether the push contains the payload, so that its ack confirms it. Otherwise the client
     /// queries, and the payload is confirmed when the response has been written.
     const IS_IN_PUSH: bool;
 
     /// Upper bound of a topic's payload.
-    fn payload_bytes(home: &HomeState, topic: u32) -> usize;
+    fn payload_bytes(all: &Subscriptions<Self>, cx: &Context, topic: u32) -> usize
+    where
+        Self: PushModule;
 }
 
 impl Payload for Services {
     const IS_IN_PUSH: bool = true;
 
-    fn payload_bytes(home: &HomeState, topic: u32) -> usize {
-        home.subscriptions.topics[topic].state.view.as_ref().map_or(0, |view| view.bytes())
+    fn payload_bytes(all: &Subscriptions<Self>, _: &Context, topic: u32) -> usize {
+        all.topics[topic].state.view.as_ref().map_or(0, |view| view.bytes())
     }
 }
 
 impl Payload for Configs {
     const IS_IN_PUSH: bool = false;
 
-    fn payload_bytes(home: &HomeState, topic: u32) -> usize {
-        let name = home.listeners.topics[topic].key.name();
-        let slot = home.config_tables.slot(name.slot());
+    fn payload_bytes(all: &Subscriptions<Self>, cx: &Context, topic: u32) -> usize {
+        let name = all.topics[topic].key.name();
+        let slot = cx.env.config_tables.slot(name.slot());
         let Some(entry) = slot.get(name) else { return 0 };
         let variants = entry.formal.iter().chain(entry.grays.iter().map(|gray| &gray.variant));
         variants.map(|variant| variant.escaped.len()).max().unwrap_or(0)
@@ -49,18 +50,15 @@ impl Payload for Configs {
 pub trait PushModule: FuzzyModule + Payload + Sized {
     /// What a subscription knows of its client.
     type Client;
+    /// The interned filters of all subscriptions, if the module has any.
+    type Filters;
     /// What this core knows of a topic.
     type State: Default;
     /// Whether pushes contain the revision of their topic.
     const HAS_REVISIONS: bool;
 
-    /// The module's subscriptions on this core.
-    fn subscriptions(home: &HomeState) -> &Subscriptions<Self>;
-    fn subscriptions_mut(home: &mut HomeState) -> &mut Subscriptions<Self>;
     /// The module's subscriptions of one connection.
     fn list(connection: &Connection) -> List;
-    /// Numbers of the subscriptions that are withheld from their users.
-    fn withheld(users: &mut ConnectionUsers) -> &mut Vec<u32>;
     fn resource(key: &Self::Name) -> Resource<'_>;
     fn namespace(key: &Self::Name) -> &str;
     fn subscription_timer(index: u32) -> Timer;
@@ -77,12 +75,17 @@ pub trait PushModule: FuzzyModule + Payload + Sized {
 
     /// A push is about to be sent; the subscription is not updated yet. Returns whether another
     /// push stays owed.
-    fn before_push(home: &mut HomeState, index: u32, quirks: Quirks) -> bool;
+    fn before_push(
+        all: &mut Subscriptions<Self>,
+        cx: &mut Context,
+        index: u32,
+        quirks: Quirks,
+    ) -> bool;
     /// The push with this number, for one subscriber.
-    fn message(home: &mut HomeState, index: u32, number: u64) -> Body;
+    fn message(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, number: u64) -> Body;
     fn deliveries(counters: &mut Counters) -> &mut Deliveries;
     /// A push was acknowledged. May schedule a repetition.
-    fn acknowledged(home: &mut HomeState, index: u32, now_ms: u64);
+    fn acknowledged(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, now_ms: u64);
     /// A push has failed. Returns the time until the retry, ms; `None` if there is none.
-    fn retry_ms(home: &mut HomeState, index: u32) -> Option<u32>;
+    fn retry_ms(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32) -> Option<u32>;
 }

@@ -11,20 +11,17 @@
 use crate::auth::resource::{Resource, of_config};
 use crate::config::function_mode::Module;
 use crate::config::md5::Md5;
+use crate::containers::slab::Slab;
 use crate::counts::{Counters, Deliveries};
-use crate::durable::state::Change;
-use crate::home::HomeState;
-use crate::home::conns::connection::Connection;
-use crate::home::conns::users::ConnectionUsers;
-use crate::home::fuzzy::Configs;
-use crate::home::push::id;
+use crate::home::conns::connection::{Connection, List};
+use crate::home::context::Context;
+use crate::home::fuzzy::{Configs, Services};
 use crate::home::push::module::PushModule;
-use crate::home::push::subscription::{List, Stage, Subscription, Subscriptions};
-use crate::home::turn::Phase;
+use crate::home::push::subscription::{Stage, Subscription};
+use crate::home::push::{Subscriptions, id};
 use crate::key::ConfigKey;
 use crate::limits::{NOTIFICATION_REPEAT_MS, NOTIFICATION_REPEATS_MAX};
 use crate::message::body::Body;
-use crate::naming::fuzzy::NameChange;
 use crate::response;
 use crate::settings::Settings;
 use crate::wheel::Timer;
@@ -69,31 +66,18 @@ impl Subscription<Configs> {
 }
 
 const _: () = {
-    use crate::containers::slab::Slab;
-    use crate::home::fuzzy::Services;
     assert!(Slab::<Subscription<Services>>::ENTRY_BYTES <= 48, "one per client and service");
     assert!(Slab::<Subscription<Configs>>::ENTRY_BYTES <= 64, "one per client and config");
 };
 
 impl PushModule for Configs {
     type Client = Listener;
+    type Filters = ();
     type State = ();
     const HAS_REVISIONS: bool = false;
 
-    fn subscriptions(home: &HomeState) -> &Subscriptions<Self> {
-        &home.listeners
-    }
-
-    fn subscriptions_mut(home: &mut HomeState) -> &mut Subscriptions<Self> {
-        &mut home.listeners
-    }
-
     fn list(connection: &Connection) -> List {
         connection.links.as_ref().map(|links| links.listeners).unwrap_or_default()
-    }
-
-    fn withheld(users: &mut ConnectionUsers) -> &mut Vec<u32> {
-        &mut users.listeners
     }
 
     fn resource(config: &ConfigKey) -> Resource<'_> {
@@ -122,24 +106,24 @@ impl PushModule for Configs {
         listener.unconfirmed == 0
     }
 
-    fn before_push(home: &mut HomeState, index: u32, _: Quirks) -> bool {
-        let latest = home.listeners.topic_of(index).revision;
-        let listener = &mut home.listeners.records[index];
+    fn before_push(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, _: Quirks) -> bool {
+        let latest = all.topic_of(index).revision;
+        let listener = &mut all.records[index];
         if listener.revision == latest
             && listener.client.tries == 0
             && listener.client.unconfirmed > 0
         {
             listener.client.unconfirmed += 1;
-            home.counters.configs.repeated += 1;
+            cx.env.counters.configs.repeated += 1;
         } else {
             listener.client.unconfirmed = listener.client.unconfirmed.max(1);
         }
         false
     }
 
-    fn message(home: &mut HomeState, index: u32, number: u64) -> Body {
-        let key = &home.listeners.topic_of(index).key;
-        let has_tenant = !home.listeners.records[index].client.blank_tenant;
+    fn message(all: &mut Subscriptions<Self>, _: &mut Context, index: u32, number: u64) -> Body {
+        let key = &all.topic_of(index).key;
+        let has_tenant = !all.records[index].client.blank_tenant;
         response::config::notify(id::of_listener(number, index), key, has_tenant)
     }
 
@@ -147,59 +131,42 @@ impl PushModule for Configs {
         &mut counters.configs.notifications
     }
 
-    fn acknowledged(home: &mut HomeState, index: u32, now_ms: u64) {
-        if let Some((topic, revision)) = home.listeners.take_change(index) {
-            home.latency.acknowledged(Module::Config, topic, revision);
+    fn acknowledged(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, now_ms: u64) {
+        if let Some((topic, revision)) = all.take_change(index) {
+            cx.latency.acknowledged(Module::Config, topic, revision);
         }
-        let is_behind = home.is_behind::<Self>(index);
-        let listener = &mut home.listeners.records[index];
+        let is_behind = all.is_behind(index);
+        let listener = &mut all.records[index];
         listener.client.tries = 0;
         match listener.client.unconfirmed.checked_sub(1) {
             Some(repeats) if !is_behind && repeats < NOTIFICATION_REPEATS_MAX => {
                 listener.owed = true;
-                home.delay::<Self>(index, NOTIFICATION_REPEAT_MS << repeats, now_ms);
+                all.delay(cx, index, NOTIFICATION_REPEAT_MS << repeats, now_ms);
             }
-            Some(_) if !is_behind => home.counters.configs.repeats_exhausted += 1,
+            Some(_) if !is_behind => cx.env.counters.configs.repeats_exhausted += 1,
             _ => {}
         }
     }
 
-    fn retry_ms(home: &mut HomeState, index: u32) -> Option<u32> {
-        let tries = &mut home.listeners.records[index].client.tries;
+    fn retry_ms(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32) -> Option<u32> {
+        let tries = &mut all.records[index].client.tries;
         *tries = tries.saturating_add(1);
-        if *tries > home.settings.config.push_tries_max {
-            home.counters.configs.given_up += 1;
+        if *tries > cx.env.settings.config.push_tries_max {
+            cx.env.counters.configs.given_up += 1;
             return None;
         }
         Some(RETRY_STEP_MS * u32::from(*tries))
     }
 }
 
-impl HomeState {
-    /// Configs changed; the tables already contain the new state.
-    pub(crate) fn configs_changed(&mut self, changes: &[Change]) {
-        if self.phase == Phase::Stopping {
-            return;
-        }
-        for change in changes {
-            if change.told {
-                self.polls.config_changed(&change.key);
-            }
-            if change.told
-                && let Some(config) = self.listeners.topic(&change.key)
-            {
-                let topic = &mut self.listeners.topics[config];
-                topic.revision += 1;
-                self.latency.changed(topic.hash, topic.revision);
-                self.start_fan::<Configs>(config);
-            }
-            if let Some(presence) = change.presence {
-                if presence == NameChange::Added {
-                    self.scans_find(&change.key);
-                }
-                self.name_changed::<Configs>(change.key.clone(), presence);
-            }
-        }
+impl Subscriptions<Configs> {
+    /// Starts the fan-out of a change, if the config has listeners.
+    pub(crate) fn advance(&mut self, cx: &mut Context, key: &ConfigKey) {
+        let Some(config) = self.topic(key) else { return };
+        let topic = &mut self.topics[config];
+        topic.revision += 1;
+        cx.latency.changed(topic.hash, topic.revision);
+        self.start_fan(cx, config);
     }
 }
 

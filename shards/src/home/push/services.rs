@@ -10,19 +10,19 @@
 
 use crate::auth::resource::{Resource, of_service};
 use crate::config::function_mode::Module;
+use crate::containers::intern::Interner;
 use crate::counts::{Counters, Deliveries};
-use crate::home::HomeState;
-use crate::home::conns::connection::Connection;
-use crate::home::conns::users::ConnectionUsers;
+use crate::home::conns::connection::{Connection, List};
+use crate::home::context::Context;
 use crate::home::fuzzy::Services;
-use crate::home::push::id;
 use crate::home::push::module::PushModule;
-use crate::home::push::subscription::{FanOut, List, Stage, Subscriptions};
+use crate::home::push::subscription::{FanOut, Stage};
+use crate::home::push::{Subscriptions, id};
 use crate::home::turn::{Phase, Turn};
 use crate::key::ServiceKey;
 use crate::limits::{REPEAT_ANSWER_MS, STORM_HOLD_MS, STORM_SERVICE_MS};
 use crate::message::body::Body;
-use crate::naming::view::{BodyCache, View};
+use crate::naming::view::{BodyCache, Filter, View};
 use crate::response;
 use crate::settings::Settings;
 use crate::time::expand_deadline;
@@ -53,23 +53,12 @@ impl Default for ServiceState {
 
 impl PushModule for Services {
     type Client = FilterNumber;
+    type Filters = Interner<Filter>;
     type State = ServiceState;
     const HAS_REVISIONS: bool = true;
 
-    fn subscriptions(home: &HomeState) -> &Subscriptions<Self> {
-        &home.subscriptions
-    }
-
-    fn subscriptions_mut(home: &mut HomeState) -> &mut Subscriptions<Self> {
-        &mut home.subscriptions
-    }
-
     fn list(connection: &Connection) -> List {
         connection.subscriptions
-    }
-
-    fn withheld(users: &mut ConnectionUsers) -> &mut Vec<u32> {
-        &mut users.subscriptions
     }
 
     fn resource(service: &ServiceKey) -> Resource<'_> {
@@ -94,20 +83,25 @@ impl PushModule for Services {
 
     /// A change that is pushed before the delayed first push may overtake the subscribe response
     /// inside the client. Some SDKs then keep the older list, so their delayed push is still sent.
-    fn before_push(home: &mut HomeState, index: u32, quirks: Quirks) -> bool {
+    fn before_push(
+        all: &mut Subscriptions<Self>,
+        cx: &mut Context,
+        index: u32,
+        quirks: Quirks,
+    ) -> bool {
         quirks.caches_stale_responses
-            && home.subscriptions.records[index].stage == Stage::Delayed
-            && Self::waits_for_acks(&home.settings)
+            && all.records[index].stage == Stage::Delayed
+            && Self::waits_for_acks(&cx.env.settings)
     }
 
-    fn message(home: &mut HomeState, index: u32, number: u64) -> Body {
-        let subscription = &home.subscriptions.records[index];
-        let state = &mut home.subscriptions.topics[subscription.topic].state;
+    fn message(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, number: u64) -> Body {
+        let subscription = &all.records[index];
+        let state = &mut all.topics[subscription.topic].state;
         let view = state.view.as_ref().expect("a service without a state has no revision");
-        home.counters.pushes_empty += u64::from(view.is_empty());
-        let info = state.bodies.get(view, home.filters.get(subscription.client));
+        cx.env.counters.pushes_empty += u64::from(view.is_empty());
+        let info = state.bodies.get(view, all.filters.get(subscription.client));
         if info.is_unique() {
-            home.copied_bytes += info.len();
+            all.copied_bytes += info.len();
         }
         response::naming::notify(id::of_subscription(number, index), info)
     }
@@ -116,43 +110,55 @@ impl PushModule for Services {
         &mut counters.pushes
     }
 
-    fn acknowledged(home: &mut HomeState, index: u32, now_ms: u64) {
-        if let Some((topic, revision)) = home.subscriptions.take_change(index) {
-            home.latency.acknowledged(Module::Naming, topic, revision);
+    fn acknowledged(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, now_ms: u64) {
+        if let Some((topic, revision)) = all.take_change(index) {
+            cx.latency.acknowledged(Module::Naming, topic, revision);
         }
-        let subscription = &home.subscriptions.records[index];
+        let subscription = &all.records[index];
         // While a newer state is held back, the deadline is not that of the push.
         if !subscription.held {
             let sent = expand_deadline(subscription.deadline, now_ms)
-                .saturating_sub(u64::from(home.settings.push_timeout_ms));
+                .saturating_sub(u64::from(cx.env.settings.push_timeout_ms));
             let took = now_ms.saturating_sub(sent);
-            home.counters.push_ack_ms_sum += took;
-            home.counters.push_ack_ms_max = home.counters.push_ack_ms_max.max(took);
+            cx.env.counters.push_ack_ms_sum += took;
+            cx.env.counters.push_ack_ms_max = cx.env.counters.push_ack_ms_max.max(took);
         }
         if subscription.owed {
-            home.delay::<Self>(index, REPEAT_ANSWER_MS, now_ms);
+            all.delay(cx, index, REPEAT_ANSWER_MS, now_ms);
         }
     }
 
-    fn retry_ms(home: &mut HomeState, _: u32) -> Option<u32> {
-        Some(home.settings.push_retry_ms)
+    fn retry_ms(_: &mut Subscriptions<Self>, cx: &mut Context, _: u32) -> Option<u32> {
+        Some(cx.env.settings.push_retry_ms)
     }
 }
 
-impl HomeState {
+impl Subscriptions<Services> {
     /// The owner core sent a newer state.
-    pub(crate) fn changed(&mut self, key: &ServiceKey, view: Arc<View>, turn: &mut Turn<'_>) {
-        if self.phase == Phase::Stopping {
+    pub(crate) fn changed(
+        &mut self,
+        cx: &mut Context,
+        key: &ServiceKey,
+        view: Arc<View>,
+        turn: &mut Turn<'_>,
+    ) {
+        if cx.env.phase == Phase::Stopping {
             return;
         }
-        if let Some(service) = self.subscriptions.topic(key) {
-            self.newer_view(service, &view, turn);
+        if let Some(service) = self.topic(key) {
+            self.newer_view(cx, service, &view, turn);
         }
     }
 
     /// Stores a state if it is newer, and starts the fan-out.
-    pub(crate) fn newer_view(&mut self, index: u32, view: &Arc<View>, turn: &mut Turn<'_>) {
-        let service = &mut self.subscriptions.topics[index];
+    pub(crate) fn newer_view(
+        &mut self,
+        cx: &mut Context,
+        index: u32,
+        view: &Arc<View>,
+        turn: &mut Turn<'_>,
+    ) {
+        let service = &mut self.topics[index];
         if service.state.view.is_some() && service.revision >= view.revision {
             return;
         }
@@ -161,44 +167,49 @@ impl HomeState {
         }
         service.state.view = Some(view.clone());
         service.revision = view.revision;
-        self.latency.changed(service.hash, service.revision);
-        self.measure::<Services>(index);
-        match self.subscriptions.topics[index].fan {
+        cx.latency.changed(service.hash, service.revision);
+        self.measure(cx, index);
+        match self.topics[index].fan {
             FanOut::Delayed => {}
-            FanOut::Idle => match self.push_delay_ms(index, turn.lived_ms) {
-                None => self.start_fan::<Services>(index),
-                Some(delay) => self.delay_fan(index, turn.lived_ms + u64::from(delay)),
+            FanOut::Idle => match self.push_delay_ms(cx, index, turn.lived_ms) {
+                None => self.start_fan(cx, index),
+                Some(delay) => self.delay_fan(cx, index, turn.lived_ms + u64::from(delay)),
             },
-            FanOut::Running | FanOut::Again => self.start_fan::<Services>(index),
+            FanOut::Running | FanOut::Again => self.start_fan(cx, index),
         }
     }
 
     /// The delay of a change: as configured, or that of a reconnect storm while the clients of the
     /// service reconnect.
-    pub(crate) fn push_delay_ms(&mut self, service: u32, now_ms: u64) -> Option<u32> {
-        let since_ms = self.subscriptions.topics[service].state.since_ms;
+    pub(crate) fn push_delay_ms(
+        &mut self,
+        cx: &mut Context,
+        service: u32,
+        now_ms: u64,
+    ) -> Option<u32> {
+        let since_ms = self.topics[service].state.since_ms;
         let is_back = (now_ms as u32).wrapping_sub(since_ms) >= STORM_SERVICE_MS;
-        if self.settings.push_delay_ms.is_some() || is_back || !self.storm.is_exceeded(now_ms) {
-            return self.settings.push_delay_ms;
+        if cx.env.settings.push_delay_ms.is_some() || is_back || !cx.conns.is_storm(now_ms) {
+            return cx.env.settings.push_delay_ms;
         }
-        self.counters.storm_delays += 1;
+        cx.env.counters.storm_delays += 1;
         Some(STORM_HOLD_MS)
     }
 
-    fn delay_fan(&mut self, index: u32, deadline: u64) {
-        let service = &mut self.subscriptions.topics[index];
+    fn delay_fan(&mut self, cx: &mut Context, index: u32, deadline: u64) {
+        let service = &mut self.topics[index];
         service.fan = FanOut::Delayed;
-        service.state.timer = self.wheel.insert(deadline, Timer::Service(index));
+        service.state.timer = cx.env.wheel.insert(deadline, Timer::Service(index));
     }
 
     /// The push delay of a service has ended.
-    pub(crate) fn service_due(&mut self, index: u32, tick: Tick) {
-        if let Some(service) = self.subscriptions.topics.get_mut(index)
+    pub(crate) fn service_due(&mut self, cx: &mut Context, index: u32, tick: Tick) {
+        if let Some(service) = self.topics.get_mut(index)
             && service.state.timer == tick
             && service.fan == FanOut::Delayed
         {
             service.state.timer = NO_TICK;
-            self.start_fan::<Services>(index);
+            self.start_fan(cx, index);
         }
     }
 }

@@ -1,8 +1,10 @@
 //! Subscribes connections to services, and unsubscribes them.
 
 use crate::containers::slab::END;
-use crate::home::HomeState;
+use crate::home::context::Context;
 use crate::home::fuzzy::Services;
+use crate::home::push::Subscriptions;
+use crate::home::push::follower::Followers;
 use crate::home::push::subscription::Stage;
 use crate::home::push::trace::TraceEvent;
 use crate::home::turn::{Phase, Turn};
@@ -19,69 +21,89 @@ use crate::response::naming::{Refusal, over_limit};
 use crate::settings::PlantedBug;
 use std::sync::Arc;
 
-impl HomeState {
+impl Subscriptions<Services> {
     /// Adds a subscription before the request is sent to the owner.
     pub(crate) fn follow(
         &mut self,
+        cx: &mut Context,
         Waiter { conn, stream }: Waiter,
         service: &ServiceKey,
         filter: &Filter,
     ) -> Result<(), Refusal> {
-        if self.subscriptions.find(conn.slot, service).is_some() {
+        if self.find(conn.slot, service).is_some() {
             return Ok(());
         }
-        let connection = self.table.get_mut(conn).expect("looked at by the caller");
+        let connection = cx.conns.get_mut(conn).expect("looked at by the caller");
         if connection.subscriptions.count >= SUBSCRIPTIONS_PER_CONNECTION_MAX
-            || self.subscriptions.records.len() >= SUBSCRIPTIONS_PER_CORE_MAX
+            || self.records.len() >= SUBSCRIPTIONS_PER_CORE_MAX
         {
-            self.counters.refusals.subscriptions += 1;
+            cx.env.counters.refusals.subscriptions += 1;
             return Err(over_limit("Too many subscriptions on this connection."));
         }
-        let budget = self.config_tables.budget();
+        let budget = cx.env.config_tables.budget();
         budget.admit_watches(connection.subscriptions.count as usize, 1)?;
         budget.admit_watches_in([service.namespace()])?;
         let filter = self.filters.take(filter.clone());
         let list = &mut connection.subscriptions;
-        let index = self.subscriptions.add(conn.slot, list, service, filter);
+        let index = self.add(conn.slot, list, service, filter);
         // Has no timeout yet.
-        self.subscriptions.records[index].deadline = stream;
+        self.records[index].deadline = stream;
         Ok(())
     }
 
     /// Removes a subscription, if there is one.
-    pub(crate) fn unfollow(&mut self, conn: ConnKey, service: &ServiceKey, turn: &mut Turn<'_>) {
-        if let Some(index) = self.subscriptions.find(conn.slot, service) {
-            self.remove_subscription(index, turn);
+    pub(crate) fn unfollow(
+        &mut self,
+        cx: &mut Context,
+        conn: ConnKey,
+        service: &ServiceKey,
+        followers: &Followers,
+        turn: &mut Turn<'_>,
+    ) {
+        if let Some(index) = self.find(conn.slot, service) {
+            self.remove_subscription(cx, index, followers, turn);
         }
     }
 
     /// Removes all subscriptions of a connection.
-    pub(crate) fn unfollow_all(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
-        while let Some(connection) = self.table.get(conn)
+    pub(crate) fn unfollow_all(
+        &mut self,
+        cx: &mut Context,
+        conn: ConnKey,
+        followers: &Followers,
+        turn: &mut Turn<'_>,
+    ) {
+        while let Some(connection) = cx.conns.get(conn)
             && connection.subscriptions.first != END
         {
-            self.remove_subscription(connection.subscriptions.first, turn);
+            self.remove_subscription(cx, connection.subscriptions.first, followers, turn);
         }
     }
 
-    fn remove_subscription(&mut self, index: u32, turn: &mut Turn<'_>) {
+    fn remove_subscription(
+        &mut self,
+        cx: &mut Context,
+        index: u32,
+        followers: &Followers,
+        turn: &mut Turn<'_>,
+    ) {
         let (slot, service) = {
-            let subscription = &self.subscriptions.records[index];
+            let subscription = &self.records[index];
             (subscription.conn, subscription.topic)
         };
-        if self.settings.has_bug(PlantedBug::LeavingMovesCursor) {
-            let cursor = &mut self.subscriptions.topics[service].cursor;
+        if cx.env.settings.has_bug(PlantedBug::LeavingMovesCursor) {
+            let cursor = &mut self.topics[service].cursor;
             *cursor = cursor.saturating_sub(1);
         }
-        let connection = self.table.at_mut(slot).expect("subscriptions go with it");
-        let (filter, lonely) = self.subscriptions.remove(index, &mut connection.subscriptions);
+        let connection = cx.conns.at_mut(slot).expect("subscriptions go with it");
+        let (filter, lonely) = self.remove(index, &mut connection.subscriptions);
         self.filters.give_back(filter);
         if let Some(service) = lonely
-            && !self.followers.follows(&service)
-            && self.phase != Phase::Stopping
+            && !followers.follows(&service)
+            && cx.env.phase != Phase::Stopping
         {
-            let owner = self.map.owner(&service);
-            self.lanes.send_or_queue(owner, CoreRequest::Uninterested { service }, turn);
+            let owner = cx.env.map.owner(&service);
+            cx.env.lanes.send_or_queue(owner, CoreRequest::Uninterested { service }, turn);
         }
     }
 
@@ -89,23 +111,24 @@ impl HomeState {
     /// anything is pushed.
     pub(crate) fn subscribed(
         &mut self,
+        cx: &mut Context,
         waiter: Waiter,
         key: &ServiceKey,
         filter: Filter,
         view: Arc<View>,
         turn: &mut Turn<'_>,
     ) {
-        let service = self.subscriptions.topic(key);
+        let service = self.topic(key);
         let body = self.subscribe_answer(service, &view, &filter);
-        self.answer(waiter, body, turn);
-        let (Some(service), true) = (service, self.phase != Phase::Stopping) else { return };
-        self.newer_view(service, &view, turn);
-        let Some(quirks) = self.table.get(waiter.conn).map(|it| it.quirks) else { return };
-        if self.settings.has_bug(PlantedBug::LateAnswerSubscribes) {
-            let _ = self.follow(waiter, key, &filter);
+        cx.conns.answer(waiter, body, turn);
+        let (Some(service), true) = (service, cx.env.phase != Phase::Stopping) else { return };
+        self.newer_view(cx, service, &view, turn);
+        let Some(quirks) = cx.conns.get(waiter.conn).map(|it| it.quirks) else { return };
+        if cx.env.settings.has_bug(PlantedBug::LateAnswerSubscribes) {
+            let _ = self.follow(cx, waiter, key, &filter);
         }
-        let Some(index) = self.subscriptions.find(waiter.conn.slot, key) else { return };
-        let subscription = &mut self.subscriptions.records[index];
+        let Some(index) = self.find(waiter.conn.slot, key) else { return };
+        let subscription = &mut self.records[index];
         if subscription.stage == Stage::Asked && subscription.deadline != waiter.stream {
             // The client has unsubscribed and subscribed again since: the answer to that follows.
             return;
@@ -113,13 +136,13 @@ impl HomeState {
         let filter = self.filters.take(filter);
         self.filters.give_back(std::mem::replace(&mut subscription.client, filter));
         subscription.revision = subscription.revision.max(view.revision);
-        self.note::<Services>(index, TraceEvent::Answered, turn.now.unix_ms);
-        let subscription = &mut self.subscriptions.records[index];
+        self.note(cx, index, TraceEvent::Answered, turn.now.unix_ms);
+        let subscription = &mut self.records[index];
         if subscription.number == 0 {
             // The first push must be sent, even if a query was answered in between.
             subscription.owed = true;
             if subscription.stage != Stage::Delayed {
-                self.repeat_answer(index, service, turn);
+                self.repeat_answer(cx, index, service, turn);
             }
             return;
         }
@@ -135,7 +158,7 @@ impl HomeState {
             Stage::Withheld => {
                 subscription.stage = Stage::Idle;
                 subscription.owed = false;
-                self.subscriptions.look_at(index);
+                self.look_at(index);
             }
             Stage::Asked | Stage::InFlight => {}
         }
@@ -143,22 +166,28 @@ impl HomeState {
 
     /// Schedules the first push of a new subscription. It repeats the answer, so it is delayed. A
     /// change is sent earlier.
-    fn repeat_answer(&mut self, index: u32, service: u32, turn: &Turn<'_>) {
-        let delay_ms = self.push_delay_ms(service, turn.lived_ms).unwrap_or(REPEAT_ANSWER_MS);
-        self.delay::<Services>(index, delay_ms, turn.lived_ms);
+    fn repeat_answer(&mut self, cx: &mut Context, index: u32, service: u32, turn: &Turn<'_>) {
+        let delay_ms = self.push_delay_ms(cx, service, turn.lived_ms).unwrap_or(REPEAT_ANSWER_MS);
+        self.delay(cx, index, delay_ms, turn.lived_ms);
     }
 
     /// A subscribed connection received this revision as the answer of a query. Older revisions are
     /// not pushed to it any more. The push of this revision itself is kept: it follows when the
     /// owner's `Changed` arrives, because the query's filter may have shown less than the
     /// subscription's.
-    pub(crate) fn has_seen(&mut self, conn: ConnKey, service: &ServiceKey, revision: u64) {
-        if self.table.get(conn).is_none() {
+    pub(crate) fn has_seen(
+        &mut self,
+        cx: &mut Context,
+        conn: ConnKey,
+        service: &ServiceKey,
+        revision: u64,
+    ) {
+        if cx.conns.get(conn).is_none() {
             return;
         }
-        let Some(index) = self.subscriptions.find(conn.slot, service) else { return };
-        let known = self.subscriptions.topic_of(index).revision;
-        let subscription = &mut self.subscriptions.records[index];
+        let Some(index) = self.find(conn.slot, service) else { return };
+        let known = self.topic_of(index).revision;
+        let subscription = &mut self.records[index];
         if known < revision {
             subscription.revision = subscription.revision.max(revision - 1);
             subscription.owed = false;
@@ -167,7 +196,7 @@ impl HomeState {
 
     fn subscribe_answer(&mut self, service: Option<u32>, view: &View, filter: &Filter) -> Body {
         response::naming::subscribe(match service {
-            Some(service) => self.subscriptions.topics[service].state.bodies.get(view, filter),
+            Some(service) => self.topics[service].state.bodies.get(view, filter),
             None => view.body(filter),
         })
     }

@@ -4,6 +4,8 @@
 use crate::budget::usage::{Amount, Ledger};
 use crate::containers::index::Index;
 use crate::containers::slab::{END, Slab};
+use crate::home::conns::connection::List;
+use crate::home::push::Subscriptions;
 use crate::home::push::module::PushModule;
 use crate::home::push::window::{Paced, Window};
 use crate::wheel::{NO_TICK, Tick};
@@ -112,40 +114,8 @@ pub enum FanOut {
     Again,
 }
 
-/// The subscriptions of one connection to topics of one module.
-#[derive(Debug, Clone, Copy)]
-pub struct List {
-    /// [`END`] for none.
-    pub first: u32,
-    pub count: u32,
-}
-
-impl Default for List {
-    fn default() -> Self {
-        Self { first: END, count: 0 }
-    }
-}
-
-/// All subscriptions of one home core to topics of one module.
-pub struct Subscriptions<M: PushModule> {
-    pub records: Slab<Subscription<M>>,
-    pub topics: Slab<SubscribedTopic<M>>,
-    /// Index of `records` by connection slot and topic.
-    pairs: Index,
-    /// Index of `topics` by key.
-    by_key: Index,
-    /// Single subscriptions to look at. May contain numbers that were removed or reused; looking at
-    /// them is harmless.
-    pub ready: VecDeque<u32>,
-    /// Topics whose subscribers are being notified, in turn. May contain outdated numbers, too.
-    pub fanning: VecDeque<u32>,
-    /// Replaces `ready` and `fanning` for large topics.
-    pub window: Window,
-    pub ledger: Ledger,
-}
-
 impl<M: PushModule> Subscriptions<M> {
-    pub fn new(hasher: RandomState) -> Self {
+    pub fn new(hasher: RandomState, filters: M::Filters) -> Self {
         Self {
             records: Slab::default(),
             topics: Slab::default(),
@@ -155,7 +125,40 @@ impl<M: PushModule> Subscriptions<M> {
             fanning: VecDeque::new(),
             window: Window::default(),
             ledger: Ledger::default(),
+            filters,
+            copied_bytes: 0,
+            withheld: Vec::new(),
         }
+    }
+
+    pub fn records(&self) -> &Slab<Subscription<M>> {
+        &self.records
+    }
+
+    pub fn topics(&self) -> &Slab<SubscribedTopic<M>> {
+        &self.topics
+    }
+
+    pub fn filters(&self) -> &M::Filters {
+        &self.filters
+    }
+
+    pub fn window(&self) -> &Window {
+        &self.window
+    }
+
+    pub fn ledger(&mut self) -> &mut Ledger {
+        &mut self.ledger
+    }
+
+    /// The number of single subscriptions and small topics that wait.
+    pub fn queued(&self) -> usize {
+        self.ready.len() + self.fanning.len()
+    }
+
+    #[cfg(test)]
+    pub fn record_mut(&mut self, index: u32) -> &mut Subscription<M> {
+        &mut self.records[index]
     }
 
     /// Whether pushes can be sent now.

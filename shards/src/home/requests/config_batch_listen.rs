@@ -29,23 +29,27 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
         let contexts = self.contexts.as_deref().unwrap_or_default();
         let mut names = Vec::with_capacity(contexts.len());
         for context in contexts {
-            names.push(validate::config::context(context, &home.settings.config)?);
+            names.push(validate::config::context(context, &home.cx.env.settings.config)?);
         }
-        home.counters.configs.listens += 1;
+        home.cx.env.counters.configs.listens += 1;
         if !self.listen {
             for name in names {
-                home.unlisten(waiter.conn, &ConfigKey::from_valid(name));
+                home.listeners.notifications_mut().unlisten(
+                    &mut home.cx,
+                    waiter.conn,
+                    &ConfigKey::from_valid(name),
+                );
             }
             return Ok(Some(response::config::changed([].iter())));
         }
-        home.may_listen(waiter.conn, &names)?;
+        home.listeners.notifications_mut().may_listen(&mut home.cx, waiter.conn, &names)?;
         let mut differences = Vec::new();
         for (context, name) in contexts.iter().zip(names) {
-            let slot = home.config_tables.slot(name.slot());
+            let slot = home.cx.env.config_tables.slot(name.slot());
             let entry = slot.get(name);
             let seen = entry.and_then(|entry| match entry.grays.is_empty() {
                 true => entry.formal.as_ref(),
-                false => entry.seen_by(home.who(waiter, tag).labels()),
+                false => entry.seen_by(home.cx.conns.who(waiter, tag).labels()),
             });
             let given = context.md5.as_deref().unwrap_or("");
             let is_current = seen.map_or(given.is_empty(), |seen| seen.md5.is(given));
@@ -53,18 +57,20 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
             let blank_tenant = validate::config::is_blank_tenant(&context.tenant);
             drop(slot);
             let listener = Listener::new(Md5::parse(given), blank_tenant);
-            let is_verified = home.listen(waiter.conn, &key, listener, is_current);
+            let is_verified =
+                home.listeners.listen(&mut home.cx, waiter.conn, &key, listener, is_current);
             if is_current {
-                home.cancel_charge(waiter.conn, &key);
+                home.listeners.notifications_mut().cancel_charge(&mut home.cx, waiter.conn, &key);
             } else {
                 differences.push((context, (!is_verified).then_some(key)));
             }
         }
-        if let Some(links) = home.links(waiter) {
+        if let Some(links) = home.cx.conns.links(waiter) {
             links.listen_tag = tag.map(Into::into);
         }
         let has_unverified = differences.iter().any(|(_, unverified)| unverified.is_some());
-        if has_unverified && home.defer_response(waiter, tag, &differences) {
+        if has_unverified && home.listeners.defer_response(&mut home.cx, waiter, tag, &differences)
+        {
             return Ok(None);
         }
         let verified = differences.iter().filter(|(_, unverified)| unverified.is_none());

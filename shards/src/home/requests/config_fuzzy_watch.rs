@@ -18,7 +18,7 @@ impl UnaryRequest for ConfigFuzzyWatchRequest<'_> {
     }
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
-        let op = validate::config::fuzzy(self, &home.settings.config)?;
-        home.config_fuzzy(call.waiter, op, turn)
+        let op = validate::config::fuzzy(self, &home.cx.env.settings.config)?;
+        home.scans.config_fuzzy(&mut home.cx, call.waiter, op, &mut home.config_watches, turn)
     }
 }

@@ -20,11 +20,11 @@ impl UnaryRequest for ConfigPublishRequest<'_> {
     }
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
-        let ip = home.client_ip(call.waiter);
+        let ip = home.cx.conns.client_ip(call.waiter);
         let asker = Caller { client_ip: &ip, user: call.author, now: turn.now };
-        let (tables, rules) = (&home.config_tables, &home.settings.config);
+        let (tables, rules) = (&home.cx.env.config_tables, &home.cx.env.settings.config);
         let command = validate::config::publish(self, None, tables, rules, asker)?;
-        home.counters.configs.publishes += 1;
+        home.cx.env.counters.configs.publishes += 1;
         home.propose(call.waiter, Purpose::Publish, command, turn)
     }
 }
@@ -39,10 +39,10 @@ impl UnaryRequest for ConfigRemoveRequest<'_> {
     }
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
-        let ip = home.client_ip(call.waiter);
+        let ip = home.cx.conns.client_ip(call.waiter);
         let asker = Caller { client_ip: &ip, user: call.author, now: turn.now };
-        let command = validate::config::remove(self, &home.settings.config, asker)?;
-        home.counters.configs.removes += 1;
+        let command = validate::config::remove(self, &home.cx.env.settings.config, asker)?;
+        home.cx.env.counters.configs.removes += 1;
         home.propose(call.waiter, Purpose::Remove, command, turn)
     }
 }

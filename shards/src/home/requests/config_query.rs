@@ -22,21 +22,25 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, _: &mut Turn<'_>) -> Outcome {
         let waiter = call.waiter;
-        let op = validate::config::query(self, &home.settings.config)?;
-        home.counters.configs.queries += 1;
-        let listens = home.listens(waiter.conn);
-        let slot = home.config_tables.slot(op.name.slot());
+        let op = validate::config::query(self, &home.cx.env.settings.config)?;
+        home.cx.env.counters.configs.queries += 1;
+        let listens = home.listeners.notifications().listens(&home.cx, waiter.conn);
+        let slot = home.cx.env.config_tables.slot(op.name.slot());
         let Some(entry) = slot.get(op.name) else {
             drop(slot);
             if listens {
-                home.has_read(waiter.conn, &ConfigKey::from_valid(op.name), None);
+                home.listeners.notifications_mut().has_read(
+                    waiter.conn,
+                    &ConfigKey::from_valid(op.name),
+                    None,
+                );
             }
             return Ok(Some(response::config::not_found(op.tag)));
         };
         let gray = if entry.grays.is_empty() {
             None
         } else {
-            let who = home.who(waiter, op.tag);
+            let who = home.cx.conns.who(waiter, op.tag);
             // A query for a tag ignores the labels of the connection.
             let labels = who.labels();
             let connection = labels.connection.filter(|_| op.tag.is_none());
@@ -51,7 +55,7 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
         if listens {
             let key = entry.key.clone();
             drop(slot);
-            home.has_read(waiter.conn, &key, md5);
+            home.listeners.notifications_mut().has_read(waiter.conn, &key, md5);
         }
         Ok(Some(answer))
     }

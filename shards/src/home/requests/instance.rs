@@ -36,13 +36,13 @@ impl UnaryRequest for InstanceRequest<'_> {
         if call.kind == Kind::PersistentInstance {
             return persist(self, home, waiter, turn);
         }
-        match check_ephemeral(self, &home.settings.naming, turn.now, &mut home.ids)? {
+        match check_ephemeral(self, &home.cx.env.settings.naming, turn.now, &mut home.ids)? {
             InstanceOp::Register { service, publication } => {
                 publish(home, waiter, service, publication, turn)
             }
             InstanceOp::Deregister { service } => {
                 let owner = home.owner_with_room(&service, turn)?;
-                let published = home.links(waiter).map(|links| &mut links.published);
+                let published = home.cx.conns.links(waiter).map(|links| &mut links.published);
                 let request = match (published.filter(|of| of.contains(&service)), address(self)) {
                     (Some(published), _) => {
                         published.remove(&service);
@@ -51,7 +51,7 @@ impl UnaryRequest for InstanceRequest<'_> {
                     (None, Some(address)) => CoreRequest::Release { waiter, service, address },
                     (None, None) => CoreRequest::Withdraw { waiter, service },
                 };
-                home.lanes.send(owner, request, turn);
+                home.cx.env.lanes.send(owner, request, turn);
                 Ok(None)
             }
         }
@@ -69,7 +69,7 @@ impl UnaryRequest for BatchInstanceRequest<'_> {
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let (service, publication) =
-            check_batch(self, &home.settings.naming, turn.now, &mut home.ids)?;
+            check_batch(self, &home.cx.env.settings.naming, turn.now, &mut home.ids)?;
         publish(home, call.waiter, service, publication, turn)
     }
 }
@@ -88,10 +88,10 @@ fn persist(
     waiter: Waiter,
     turn: &mut Turn<'_>,
 ) -> Outcome {
-    let order = check_persistent(request, &home.settings.naming, turn.now, &mut home.ids)?;
+    let order = check_persistent(request, &home.cx.env.settings.naming, turn.now, &mut home.ids)?;
     let service = order.service().expect("the order names a service");
     let owner = home.owner_with_room(service, turn)?;
-    home.lanes.send(owner, CoreRequest::Open { waiter, order: Box::new(order) }, turn);
+    home.cx.env.lanes.send(owner, CoreRequest::Open { waiter, order: Box::new(order) }, turn);
     Ok(None)
 }
 
@@ -102,20 +102,21 @@ fn publish(
     publication: Box<Publication>,
     turn: &mut Turn<'_>,
 ) -> Outcome {
-    home.check_naming_client(waiter)?;
+    home.cx.conns.check_naming_client(&mut home.cx.env, waiter)?;
     let owner = home.owner_with_room(&service, turn)?;
-    let connection = home.table.get_mut(waiter.conn).expect("checked by the caller");
+    let connection = home.cx.conns.get_mut(waiter.conn).expect("checked by the caller");
     let published = &mut connection.links.get_or_insert_default().published;
     if published.len() >= PUBLISHED_PER_CONNECTION_MAX && !published.contains(&service) {
-        home.counters.refusals.published += 1;
+        home.cx.env.counters.refusals.published += 1;
         return Err(over_limit("Too many services published by this connection."));
     }
     published.insert(&service, &home.hasher);
-    let slow = home.profiles.get(connection.profile).redoes_slowly().then(|| service.clone());
-    home.lanes.send(owner, CoreRequest::Publish { waiter, service, publication }, turn);
+    let profile = connection.profile;
+    let slow = home.cx.conns.profiles().get(profile).redoes_slowly().then(|| service.clone());
+    home.cx.env.lanes.send(owner, CoreRequest::Publish { waiter, service, publication }, turn);
     if let Some(service) = slow {
         let request = CoreRequest::Retain { conn: waiter.conn, service, why: Retain::SlowRedo };
-        home.lanes.send_or_queue(owner, request, turn);
+        home.cx.env.lanes.send_or_queue(owner, request, turn);
     }
     Ok(None)
 }

@@ -4,7 +4,9 @@ use super::{Outcome, UnaryCall, UnaryRequest};
 use crate::auth::resource::{Action, Resource, of_lock};
 use crate::durable::locks::claim::{LockKey, LockType};
 use crate::home::HomeState;
+use crate::home::conns::Connections;
 use crate::home::conns::connection::Stage;
+use crate::home::env::Env;
 use crate::home::push::id;
 use crate::home::turn::{Phase, Turn};
 use crate::key::ConnKey;
@@ -38,8 +40,8 @@ impl UnaryRequest for LockOperationRequest<'_> {
             Refusal::typed("invalid lockType: expected NACOS_LOCK, REENTRANT or NON_REENTRANT")
         })?;
         let key = LockKey { name: instance.key.as_deref().unwrap_or_default().into(), lock_type };
-        let to = home.with_room(home.map.durable(), turn)?;
-        let connection = home.table.get_mut(call.waiter.conn).expect("checked by the caller");
+        let to = home.with_room(home.cx.env.map.durable(), turn)?;
+        let connection = home.cx.conns.get_mut(call.waiter.conn).expect("checked by the caller");
         let (owner, address) = match instance.owner.as_deref().unwrap_or_default() {
             "" => (connection.id().into(), connection.client_ip_text().into()),
             owner => (owner.into(), Box::default()),
@@ -49,7 +51,7 @@ impl UnaryRequest for LockOperationRequest<'_> {
         let connection = Some(LockConnection { id: connection.id_ms, address, first_token });
         let request = LockCall::Request(LockRequest { key, owner, action, connection });
         let request = CoreRequest::Lock { waiter: call.waiter, call: Box::new(request) };
-        home.lanes.send(to, request, turn);
+        home.cx.env.lanes.send(to, request, turn);
         Ok(None)
     }
 }
@@ -82,27 +84,35 @@ impl HomeState {
         mut call: Box<LockCall>,
         turn: &mut Turn<'_>,
     ) -> Result<(), Refused> {
-        let to = self.map.durable();
+        let to = self.cx.env.map.durable();
         if let LockCall::Cancelled { release } = &mut *call {
             // The client of a stopping node keeps its position, and retries on another node.
-            *release &= self.phase != Phase::Stopping;
-            self.lanes.send_or_queue(to, CoreRequest::Lock { waiter, call }, turn);
-        } else if self.lanes.has_room(to, turn) {
-            self.lanes.send(to, CoreRequest::Lock { waiter, call }, turn);
+            *release &= self.cx.env.phase != Phase::Stopping;
+            self.cx.env.lanes.send_or_queue(to, CoreRequest::Lock { waiter, call }, turn);
+        } else if self.cx.env.lanes.has_room(to, turn) {
+            self.cx.env.lanes.send(to, CoreRequest::Lock { waiter, call }, turn);
         } else {
             return Err(Refused::busy("Server is busy, please try again later."));
         }
         Ok(())
     }
+}
 
+impl Connections {
     /// Tells the lock service, once, that a connection has ended. Without `release` its locks stay
     /// until their leases end.
-    pub(crate) fn end_lock_session(&mut self, conn: ConnKey, release: bool, turn: &mut Turn<'_>) {
-        let Some(connection) = self.table.get_mut(conn) else { return };
+    pub(crate) fn end_lock_session(
+        &mut self,
+        env: &mut Env,
+        conn: ConnKey,
+        release: bool,
+        turn: &mut Turn<'_>,
+    ) {
+        let Some(connection) = self.get_mut(conn) else { return };
         if connection.links.as_mut().and_then(|links| links.first_lock_token.take()).is_some() {
             let call = Box::new(LockCall::Disconnected { connection: connection.id_ms, release });
             let request = CoreRequest::Lock { waiter: Waiter { conn, stream: 0 }, call };
-            self.lanes.send_or_queue(self.map.durable(), request, turn);
+            env.lanes.send_or_queue(env.map.durable(), request, turn);
         }
     }
 
@@ -123,7 +133,7 @@ impl HomeState {
                 self.answer(waiter, response::lock::error(*error), turn);
             }
             (LockReply::Offer { key, owner }, None) => {
-                if let Some(connection) = self.table.get_mut(waiter.conn)
+                if let Some(connection) = self.get_mut(waiter.conn)
                     && connection.stage == Stage::Registered
                     && !connection.congested
                 {

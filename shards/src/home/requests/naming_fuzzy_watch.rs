@@ -4,7 +4,6 @@ use super::{Outcome, UnaryCall, UnaryRequest};
 use crate::auth::request::{text, watched};
 use crate::auth::resource::{Action, Kind, Resource};
 use crate::home::HomeState;
-use crate::home::fuzzy::Services;
 use crate::home::turn::Turn;
 use crate::limits::FUZZY_PATTERN_BYTES_MAX;
 use crate::message::CoreRequest;
@@ -34,16 +33,16 @@ impl UnaryRequest for FuzzyWatchRequest<'_> {
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let waiter = call.waiter;
-        match check(self, &home.settings.naming)? {
+        match check(self, &home.cx.env.settings.naming)? {
             FuzzyOp::Watch { namespace, watch } => {
-                let directory = home.with_room(home.map.directory(&namespace), turn)?;
-                home.watch::<Services>(waiter.conn, &watch.pattern)?;
-                home.lanes.send(directory, CoreRequest::Watch { waiter, watch }, turn);
+                let directory = home.with_room(home.cx.env.map.directory(&namespace), turn)?;
+                home.service_watches.watch(&mut home.cx, waiter.conn, &watch.pattern)?;
+                home.cx.env.lanes.send(directory, CoreRequest::Watch { waiter, watch }, turn);
             }
             FuzzyOp::Cancel { namespace, pattern } => {
-                let directory = home.with_room(home.map.directory(&namespace), turn)?;
-                home.unwatch::<Services>(waiter.conn, &pattern);
-                home.lanes.send(directory, CoreRequest::Unwatch { waiter, pattern }, turn);
+                let directory = home.with_room(home.cx.env.map.directory(&namespace), turn)?;
+                home.service_watches.unwatch(&mut home.cx, waiter.conn, &pattern);
+                home.cx.env.lanes.send(directory, CoreRequest::Unwatch { waiter, pattern }, turn);
             }
         }
         Ok(None)

@@ -27,7 +27,7 @@ impl UnaryRequest for ServiceListRequest<'_> {
     }
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
-        let order = check(self, &home.settings.naming)?;
+        let order = check(self, &home.cx.env.settings.naming)?;
         home.read(call.waiter, order, response, turn)
     }
 }

@@ -25,10 +25,14 @@ impl UnaryRequest for ServiceQueryRequest<'_> {
     }
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
-        let (service, filter) = check(self, &home.settings.naming)?;
+        let (service, filter) = check(self, &home.cx.env.settings.naming)?;
         let owner = home.owner_with_room(&service, turn)?;
         let (waiter, filter, purpose) = (call.waiter, Box::new(filter), QueryPurpose::Query);
-        home.lanes.send(owner, CoreRequest::Query { waiter, service, filter, purpose }, turn);
+        home.cx.env.lanes.send(
+            owner,
+            CoreRequest::Query { waiter, service, filter, purpose },
+            turn,
+        );
         Ok(None)
     }
 }

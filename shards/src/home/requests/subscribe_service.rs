@@ -26,20 +26,24 @@ impl UnaryRequest for SubscribeServiceRequest<'_> {
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let waiter = call.waiter;
-        let (service, filter, subscribe) = check(self, &home.settings.naming)?;
-        home.check_naming_client(waiter)?;
+        let (service, filter, subscribe) = check(self, &home.cx.env.settings.naming)?;
+        home.cx.conns.check_naming_client(&mut home.cx.env, waiter)?;
         let owner = home.owner_with_room(&service, turn)?;
         if subscribe {
-            home.follow(waiter, &service, &filter)?;
+            home.subscriptions.follow(&mut home.cx, waiter, &service, &filter)?;
             let filter = Box::new(filter);
-            home.lanes.send(owner, CoreRequest::Subscribe { waiter, service, filter }, turn);
+            home.cx.env.lanes.send(owner, CoreRequest::Subscribe { waiter, service, filter }, turn);
             return Ok(None);
         }
         // Room for the query was checked before anything changes. If this ends the interest of the
         // whole core, the second request uses the reserved part of the lane.
-        home.unfollow(waiter.conn, &service, turn);
+        home.subscriptions.unfollow(&mut home.cx, waiter.conn, &service, &home.followers, turn);
         let (filter, purpose) = (Box::new(filter), QueryPurpose::Unsubscribe);
-        home.lanes.send(owner, CoreRequest::Query { waiter, service, filter, purpose }, turn);
+        home.cx.env.lanes.send(
+            owner,
+            CoreRequest::Query { waiter, service, filter, purpose },
+            turn,
+        );
         Ok(None)
     }
 }

@@ -39,7 +39,7 @@ fn a_query_shows_what_was_published() {
     assert_eq!(query(&mut centre, conn, r#","tenant":"dev""#)["errorCode"], 300);
     centre.remove("a");
     assert_eq!(query(&mut centre, conn, "")["errorCode"], 300);
-    assert_eq!(centre.bench.home.counters.configs.queries, 6);
+    assert_eq!(centre.bench.home.cx.env.counters.configs.queries, 6);
 }
 
 /// `config.md` 4.2.
@@ -168,10 +168,10 @@ fn a_listen_says_what_is_not_as_the_client_has_it() {
     }
     assert_eq!(changed(centre.listen(conn, "absent", r#""""#, "")), json!([]));
     assert_ne!(changed(centre.listen(conn, "absent", r#""""#, ONE)), json!([]), "it was removed");
-    assert_eq!(centre.bench.home.listeners.records.len(), 2);
+    assert_eq!(centre.bench.home.listeners.notifications().records().len(), 2);
     let off = r#"{"listen":false,"configListenContexts":[{"dataId":"a","group":"g","md5":"x"}]}"#;
     assert_eq!(changed(centre.answer(conn, Kind::ConfigBatchListen, off)), json!([]));
-    assert_eq!(centre.bench.home.listeners.records.len(), 1);
+    assert_eq!(centre.bench.home.listeners.notifications().records().len(), 1);
     assert_eq!(changed(centre.answer(conn, Kind::ConfigBatchListen, "{}")), json!([]));
 }
 
@@ -185,8 +185,8 @@ fn a_listener_has_what_it_has_read() {
     centre.publish("a", "2");
     let key = ConfigKey::from_valid(ConfigName { namespace: "public", group: "g", data_id: "a" });
     let has = |centre: &ConfigFixture| {
-        let listeners = &centre.bench.home.listeners;
-        listeners.records[listeners.find(conn.slot, &key).unwrap()].client.md5
+        let listeners = centre.bench.home.listeners.notifications();
+        listeners.records()[listeners.find(conn.slot, &key).unwrap()].client.md5
     };
     assert_eq!(has(&centre), Md5::parse(ONE));
     query(&mut centre, conn, "");
@@ -227,7 +227,7 @@ fn all_of_a_batch_is_checked_before_any_of_it_counts() {
         r#"{"configListenContexts":[{"dataId":"a","group":"g"},{"dataId":"b!","group":"g"}]}"#;
     let answer = centre.answer(conn, Kind::ConfigBatchListen, json);
     assert_eq!((&answer["errorCode"], &answer["changedConfigs"]), (&json!(400), &json!([])));
-    assert_eq!(centre.bench.home.listeners.records.len(), 0);
+    assert_eq!(centre.bench.home.listeners.notifications().records().len(), 0);
 }
 
 #[test]
@@ -246,10 +246,22 @@ fn leaving_gives_everything_back() {
     }
     centre.bench.handle(crate::message::Message::Disconnected { conn: first });
     let home = &centre.bench.home;
-    assert_eq!((home.listeners.records.len(), home.listeners.topics.len()), (3, 3));
-    assert_eq!(home.config_patterns.len(), 0);
+    assert_eq!(
+        (
+            home.listeners.notifications().records().len(),
+            home.listeners.notifications().topics().len()
+        ),
+        (3, 3)
+    );
+    assert_eq!(home.config_watches.patterns().len(), 0);
     centre.bench.handle(crate::message::Message::Disconnected { conn: second });
     let home = &centre.bench.home;
-    assert_eq!((home.listeners.records.len(), home.listeners.topics.len()), (0, 0));
+    assert_eq!(
+        (
+            home.listeners.notifications().records().len(),
+            home.listeners.notifications().topics().len()
+        ),
+        (0, 0)
+    );
     assert_eq!(pushes(&centre.publish("a", "1")), []);
 }

@@ -1,8 +1,8 @@
 //! Sends the queries, and collects the answers.
 
-use crate::home::HomeState;
-use crate::home::config::client_metrics::PendingQuery;
+use crate::home::config::client_metrics::{ClientQueries, PendingQuery};
 use crate::home::conns::connection::{Connection, Stage};
+use crate::home::context::Context;
 use crate::home::push::id;
 use crate::home::turn::Turn;
 use crate::key::{ConnKey, Core, Home};
@@ -19,29 +19,36 @@ use crate::response;
 use crate::wheel::Timer;
 use bytes::Bytes;
 
-impl HomeState {
+impl ClientQueries {
     /// Queries the config clients at an address. The result is sent as `Opened` when all have
     /// answered or the time is over. Scans all connections, some 20 ns each.
     pub(crate) fn query_clients(
         &mut self,
+        cx: &mut Context,
         from: Core,
         waiter: Waiter,
         query: &ClientQuery,
         turn: &mut Turn<'_>,
     ) {
-        if self.client_queries.0.len() >= CLIENT_QUERIES_MAX {
+        if self.0.len() >= CLIENT_QUERIES_MAX {
             let text = "Too many concurrent client metrics queries, please try again later.";
-            return self.clients_queried(from, waiter, Answer::Refused(Refused::busy(text)), turn);
+            return self.clients_queried(
+                cx,
+                from,
+                waiter,
+                Answer::Refused(Refused::busy(text)),
+                turn,
+            );
         }
-        let conns: Vec<_> = (0..self.table.slots())
-            .filter_map(|slot| Some((slot, self.table.at(slot)?)))
-            .filter(|(_, connection)| self.is_asked(connection, query))
-            .map(|(slot, connection)| self.table.key_of(slot, connection))
+        let conns: Vec<_> = (0..cx.conns.table().slots())
+            .filter_map(|slot| Some((slot, cx.conns.at(slot)?)))
+            .filter(|(_, connection)| self.is_asked(cx, connection, query))
+            .map(|(slot, connection)| cx.conns.table().key_of(slot, connection))
             .take(QUERIED_CLIENTS_MAX)
             .collect();
         let mut asked = Vec::with_capacity(conns.len());
         for conn in conns {
-            let Some(connection) = self.table.get_mut(conn) else { continue };
+            let Some(connection) = cx.conns.get_mut(conn) else { continue };
             let number = connection.next_request();
             let body = response::config::client_metrics(
                 id::of_connection(number),
@@ -53,23 +60,24 @@ impl HomeState {
         let until_ms = turn.lived_ms + CLIENT_QUERY_MS;
         let in_flight = PendingQuery { from, waiter, until_ms, asked, answers: Vec::new() };
         if in_flight.asked.is_empty() {
-            return self.end_client_query(in_flight, turn);
+            return self.end_client_query(cx, in_flight, turn);
         }
-        self.client_queries.0.push(in_flight);
-        self.wheel.insert(until_ms, Timer::ClientQueries);
+        self.0.push(in_flight);
+        cx.env.wheel.insert(until_ms, Timer::ClientQueries);
     }
 
     /// Only config clients know this request. Congested connections are skipped.
-    fn is_asked(&self, connection: &Connection, query: &ClientQuery) -> bool {
+    fn is_asked(&self, cx: &Context, connection: &Connection, query: &ClientQuery) -> bool {
         connection.stage == Stage::Registered
             && !connection.congested
-            && self.profiles.get(connection.profile).module == Module::Config
+            && cx.conns.profile(connection).module == Module::Config
             && *connection.client_ip_text() == *query.client_ip
     }
 
     /// A client's answer. Dropped if it is too long, or if no query waits for it.
     pub(crate) fn metrics_told(
         &mut self,
+        cx: &mut Context,
         conn: ConnKey,
         request_id: u64,
         json: &[u8],
@@ -78,44 +86,53 @@ impl HomeState {
         let number = id::parse(request_id).0;
         let position =
             |in_flight: &PendingQuery| in_flight.asked.iter().position(|it| *it == (conn, number));
-        let found = self.client_queries.0.iter().enumerate();
+        let found = self.0.iter().enumerate();
         let Some((at, who)) = found.filter_map(|(at, one)| Some((at, position(one)?))).next()
         else {
             return;
         };
-        let in_flight = &mut self.client_queries.0[at];
+        let in_flight = &mut self.0[at];
         in_flight.asked.swap_remove(who);
         if json.len() <= CLIENT_QUERY_BYTES_MAX {
             in_flight.answers.push(Bytes::copy_from_slice(json));
         }
         if in_flight.asked.is_empty() {
-            let done = self.client_queries.0.swap_remove(at);
-            self.end_client_query(done, turn);
+            let done = self.0.swap_remove(at);
+            self.end_client_query(cx, done, turn);
         }
     }
 
     /// The timer entry of the oldest query expired.
-    pub(crate) fn client_queries_due(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn client_queries_due(&mut self, cx: &mut Context, turn: &mut Turn<'_>) {
         let is_over = |in_flight: &mut PendingQuery| in_flight.until_ms <= turn.lived_ms;
-        let over: Vec<_> = self.client_queries.0.extract_if(.., is_over).collect();
+        let over: Vec<_> = self.0.extract_if(.., is_over).collect();
         for in_flight in over {
-            self.end_client_query(in_flight, turn);
+            self.end_client_query(cx, in_flight, turn);
         }
-        if let Some(next) = self.client_queries.0.iter().map(|in_flight| in_flight.until_ms).min() {
-            self.wheel.insert(next, Timer::ClientQueries);
+        if let Some(next) = self.0.iter().map(|in_flight| in_flight.until_ms).min() {
+            cx.env.wheel.insert(next, Timer::ClientQueries);
         }
     }
 
-    fn end_client_query(&mut self, in_flight: PendingQuery, turn: &mut Turn<'_>) {
+    fn end_client_query(&mut self, cx: &mut Context, in_flight: PendingQuery, turn: &mut Turn<'_>) {
         let PendingQuery { from, waiter, answers, .. } = in_flight;
-        self.clients_queried(from, waiter, Answer::Metrics(answers), turn);
+        self.clients_queried(cx, from, waiter, Answer::Metrics(answers), turn);
     }
 
-    fn clients_queried(&mut self, from: Core, waiter: Waiter, answer: Answer, turn: &mut Turn<'_>) {
-        let core_reply = CoreReply::Opened { waiter, answer };
-        match from == self.home.0 {
-            true => self.told(from, core_reply, turn),
-            false => turn.effects.push(Effect::CoreReply { to: Home(from), core_reply }),
+    fn clients_queried(
+        &mut self,
+        cx: &mut Context,
+        from: Core,
+        waiter: Waiter,
+        answer: Answer,
+        turn: &mut Turn<'_>,
+    ) {
+        match waiter.conn.ticket().filter(|_| from == cx.env.home.0) {
+            Some(ticket) => turn.answer(ticket, answer),
+            None => {
+                let core_reply = CoreReply::Opened { waiter, answer };
+                turn.effects.push(Effect::CoreReply { to: Home(from), core_reply });
+            }
         }
     }
 }

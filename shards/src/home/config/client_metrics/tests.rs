@@ -23,7 +23,9 @@ fn bench(clients: u32) -> Fixture {
 
 fn query_clients(bench: &mut Fixture, client_ip: &str, config: Option<&str>) -> Vec<Effect> {
     let query = ClientQuery { client_ip: client_ip.into(), config: config.map(Into::into) };
-    bench.turn(|home, turn| home.query_clients(OWNER, ASKER, &query, turn))
+    bench.turn(|home, turn| {
+        home.client_queries.query_clients(&mut home.cx, OWNER, ASKER, &query, turn)
+    })
 }
 
 fn asked(effects: &[Effect]) -> Vec<(ConnKey, u64)> {

@@ -3,10 +3,11 @@
 use crate::config::gray::Labels;
 use crate::config::md5::Md5;
 use crate::config::table::Tables;
-use crate::home::HomeState;
+use crate::home::config::ConfigListeners;
 use crate::home::config::poll::Polls;
 use crate::home::config::poll::receipts::PollEvent;
 use crate::home::config::verify::Unverified;
+use crate::home::context::Context;
 use crate::home::turn::{Phase, Turn};
 use crate::limits::{POLLS_PER_TURN_MAX, VERIFY_WAIT_MS, VISITS_PER_TURN_MAX};
 use crate::message::answer::{Answer, Refused};
@@ -16,28 +17,29 @@ use crate::validate;
 use crate::validate::read::serving;
 use crate::wheel::{Tick, Timer, Wheel};
 
-impl HomeState {
+impl ConfigListeners {
     /// Answers a poll immediately if a config has changed, else holds it.
     pub(crate) fn poll(
         &mut self,
+        cx: &mut Context,
         ticket: u32,
         poll: Poll,
         turn: &mut Turn<'_>,
     ) -> Result<(), Refused> {
-        serving(&self.config_tables)?;
+        serving(&cx.env.config_tables)?;
         let tag = validate::config::listen_tag(poll.tag.as_deref());
         let tag = tag.map_err(|refusal| Refused::invalid(refusal.message))?;
-        self.counters.configs.polls += 1;
+        cx.env.counters.configs.polls += 1;
         let labels = Labels::new(&poll.client_ip, tag);
         let differs = |want: &&PollItem| {
             let name = want.key.name();
-            let slot = self.config_tables.slot(name.slot());
+            let slot = cx.env.config_tables.slot(name.slot());
             let seen = slot.get(name).and_then(|entry| entry.seen_by(labels));
             !seen.map_or(want.md5.is_empty(), |seen| seen.md5.is(&want.md5))
         };
         let (mut changed, mut unverified) = (Vec::new(), Vec::new());
         for want in poll.wants.iter().filter(differs) {
-            if self.may_be_newer(Md5::parse(&want.md5)) {
+            if self.may_be_newer(cx, Md5::parse(&want.md5)) {
                 unverified.push(want.key.clone());
             } else {
                 changed.push(Changed { key: want.key.clone(), with_tenant: want.with_tenant });
@@ -48,40 +50,40 @@ impl HomeState {
         let (is_urgent, count) = (hold_ms.is_none(), poll.wants.len());
         let awaits_round = || {
             let may_wait = has_unverified && !self.verifier.is_stalled();
-            let budget = self.config_tables.budget();
+            let budget = cx.env.config_tables.budget();
             may_wait && self.polls.has_room(count) && budget.has_watch_room(count, count)
         };
         let hold_ms = hold_ms.or_else(|| awaits_round().then_some(VERIFY_WAIT_MS));
-        let Some(hold_ms) = hold_ms.filter(|_| self.phase == Phase::Serving) else {
-            self.count_poll(&poll, PollEvent::AnsweredImmediately, turn.lived_ms);
-            self.counters.configs.withheld += u64::from(has_unverified);
+        let Some(hold_ms) = hold_ms.filter(|_| cx.env.phase == Phase::Serving) else {
+            self.count_poll(cx, &poll, PollEvent::AnsweredImmediately, turn.lived_ms);
+            cx.env.counters.configs.withheld += u64::from(has_unverified);
             turn.answer(ticket, Answer::Changed(changed));
             return Ok(());
         };
         if !self.polls.has_room(count) {
-            self.counters.configs.polls_refused += 1;
+            cx.env.counters.configs.polls_refused += 1;
             return Err(Refused::busy("Too many concurrent long polls, please try again later."));
         }
-        let budget = self.config_tables.budget();
+        let budget = cx.env.config_tables.budget();
         budget.admit_watches(count, count)?;
         budget.admit_watches_in(poll.wants.iter().map(|want| want.key.name().namespace))?;
-        self.count_poll(&poll, PollEvent::Held, turn.lived_ms);
+        self.count_poll(cx, &poll, PollEvent::Held, turn.lived_ms);
         let deadline = turn.lived_ms + u64::from(hold_ms);
         let poll = self.polls.keep(ticket, poll, deadline);
-        self.polls.arm(poll, deadline, &mut self.wheel);
+        self.polls.arm(poll, deadline, &mut cx.env.wheel);
         if has_unverified {
-            self.polls.mark_unverified(poll, is_urgent, &self.config_tables);
-            self.verify_later(Unverified::Poll(poll), unverified);
+            self.polls.mark_unverified(poll, is_urgent, &cx.env.config_tables);
+            self.verify_later(cx, Unverified::Poll(poll), unverified);
         }
         Ok(())
     }
 
-    fn count_poll(&mut self, poll: &Poll, event: PollEvent, lived_ms: u64) {
+    fn count_poll(&mut self, cx: &mut Context, poll: &Poll, event: PollEvent, lived_ms: u64) {
         let labels = Labels::new(&poll.client_ip, poll.tag.as_deref());
         self.polls.receipts.expire(lived_ms);
         for want in &poll.wants {
             let copy = (&want.key, Md5::parse(&want.md5));
-            self.polls.receipts.record(&self.config_tables, copy, labels, event);
+            self.polls.receipts.record(&cx.env.config_tables, copy, labels, event);
         }
     }
 }

@@ -68,8 +68,8 @@ fn what_differs_is_answered_at_once_and_the_rest_is_held() {
     assert_eq!(poll(&mut centre, 2, hasty), [(2, vec![])]);
     let current = poll_of(vec![want("a", MD5_OF_ONE), want("b", "")]);
     assert_eq!(poll(&mut centre, 3, current), []);
-    assert_eq!(centre.bench.home.polls.len(), 1);
-    assert_eq!(centre.bench.home.counters.configs.polls, 3);
+    assert_eq!(centre.bench.home.listeners.polls.len(), 1);
+    assert_eq!(centre.bench.home.cx.env.counters.configs.polls, 3);
 }
 
 #[test]
@@ -81,8 +81,8 @@ fn a_change_answers_with_that_config_alone_and_once() {
     assert_eq!(told(&centre.publish("a", "one")), one(1, "a"));
     assert_eq!(told(&centre.publish("b", "one")), one(2, "b"));
     assert_eq!(told(&centre.publish("b", "two")), []);
-    assert!(centre.bench.home.polls.is_empty());
-    let polls = &centre.bench.home.polls;
+    assert!(centre.bench.home.listeners.polls.is_empty());
+    let polls = &centre.bench.home.listeners.polls;
     assert!(polls.by_key.is_empty() && polls.by_ticket.is_empty() && polls.waits.is_empty());
     // A removal is a change, too.
     centre.publish("a", "one");
@@ -96,10 +96,10 @@ fn news_a_client_has_already_is_no_news() {
     let mut centre = centre();
     centre.publish("a", "one");
     assert_eq!(poll(&mut centre, 1, poll_of(vec![want("a", MD5_OF_ONE)])), []);
-    centre.bench.home.polls.config_changed(&key("a"));
+    centre.bench.home.listeners.polls.config_changed(&key("a"));
     assert_eq!(told(&centre.bench.drain()), []);
     assert!(!centre.bench.home.has_work());
-    assert_eq!(centre.bench.home.polls.len(), 1);
+    assert_eq!(centre.bench.home.listeners.polls.len(), 1);
 }
 
 #[test]
@@ -161,7 +161,7 @@ fn a_crowd_is_answered_in_slices() {
     let mut seen = told(&centre.publish("a", "one"));
     assert_eq!(seen.len(), POLLS_PER_TURN_MAX);
     // Another change during the round, a new poll and a cancelled one: no poll may be missed.
-    centre.bench.home.polls.config_changed(&key("a"));
+    centre.bench.home.listeners.polls.config_changed(&key("a"));
     poll(&mut centre, crowd, poll_of(vec![want("a", MD5_OF_ONE)]));
     send(&mut centre, 0, ConfigCall::Leave);
     while centre.bench.home.has_work() {
@@ -172,7 +172,7 @@ fn a_crowd_is_answered_in_slices() {
     seen.sort();
     seen.dedup();
     assert_eq!(seen.len() as u32, crowd - 1);
-    assert_eq!(centre.bench.home.polls.len(), 1, "the newcomer has the news");
+    assert_eq!(centre.bench.home.listeners.polls.len(), 1, "the newcomer has the news");
 }
 
 #[test]
@@ -187,10 +187,10 @@ fn polls_are_bounded() {
     }
     let call = || ConfigCall::Poll(Box::new(poll_of(vec![want("a", "")])));
     assert_eq!(status(&send(&mut centre, u32::MAX, call())), Reason::Busy);
-    assert_eq!(centre.bench.home.counters.configs.polls_refused, 1);
+    assert_eq!(centre.bench.home.cx.env.counters.configs.polls_refused, 1);
     send(&mut centre, 7, ConfigCall::Leave);
     assert_eq!(send(&mut centre, u32::MAX, call()), [], "a place came free");
-    let full = &centre.bench.home.polls;
+    let full = &centre.bench.home.listeners.polls;
     assert!(!full.has_room(0));
     assert!(!Polls::new(RandomState::with_seed(7)).has_room(POLL_KEYS_PER_CORE_MAX + 1));
 }
@@ -241,14 +241,18 @@ fn polls_are_listeners_to_who_asks() {
     poll(&mut centre, 1, poll_of(vec![want("a", MD5_OF_ONE), want("b", "")]));
     let conn = centre.client_with(3, "192.0.2.3", &[]);
     centre.listen(conn, "a", "\"\"", MD5_OF_ONE);
-    let found =
-        |centre: &ConfigFixture, of: ListenerFilter| match centre.bench.home.listeners_of(&of, 0) {
-            Answer::Listeners { mut found, next: None } => {
-                found.sort();
-                found
-            }
-            other => panic!("{other:?}"),
-        };
+    let found = |centre: &ConfigFixture, of: ListenerFilter| match centre
+        .bench
+        .home
+        .listeners
+        .listeners_of(&centre.bench.home.cx, &of, 0)
+    {
+        Answer::Listeners { mut found, next: None } => {
+            found.sort();
+            found
+        }
+        other => panic!("{other:?}"),
+    };
     let pair = |name: &str, md5: &str| (name.to_owned(), md5.to_owned());
     let all = [pair("192.0.2.2", MD5_OF_ONE), pair("192.0.2.3", MD5_OF_ONE)];
     assert_eq!(found(&centre, ListenerFilter::Config(key("a"))), all);
@@ -261,8 +265,11 @@ fn polls_are_listeners_to_who_asks() {
 /// The clients that were notified of each recent change, and those that returned.
 fn receipts(centre: &ConfigFixture, later_ms: u64) -> Vec<(u32, u32)> {
     let home = &centre.bench.home;
-    let all =
-        home.polls.receipts_of(&key("a"), &home.config_tables, centre.bench.now_ms + later_ms);
+    let all = home.listeners.polls.receipts_of(
+        &key("a"),
+        &home.cx.env.config_tables,
+        centre.bench.now_ms + later_ms,
+    );
     all.iter().map(|receipt| (receipt.notified, receipt.returned)).collect()
 }
 
@@ -292,7 +299,7 @@ fn receipts_beyond_the_limit_are_evicted_and_counted() {
     }
     assert_eq!(receipts(&centre, 0), []);
     assert_eq!(
-        centre.bench.home.polls.receipts.evicted,
+        centre.bench.home.listeners.polls.receipts.evicted,
         crate::limits::POLL_RECEIPTS_MAX as u64 + 1
     );
 }

@@ -3,12 +3,11 @@
 use super::{DeferredResponse, Difference, Unverified};
 use crate::config::md5::Md5;
 use crate::durable::question::{StateQuery, StateReply};
-use crate::home::HomeState;
+use crate::home::config::ConfigListeners;
+use crate::home::context::Context;
 use crate::home::turn::{Phase, Turn};
 use crate::key::ConfigKey;
-use crate::limits::{
-    CONFIGS_PER_ROUND_MAX, DEFERRED_CONTEXTS_PER_CORE_MAX, LOOKS_PER_TURN_MAX, VERIFY_WAIT_MS,
-};
+use crate::limits::{CONFIGS_PER_ROUND_MAX, DEFERRED_CONTEXTS_PER_CORE_MAX, VERIFY_WAIT_MS};
 use crate::message::CoreRequest;
 use crate::message::answer::Answer;
 use crate::message::waiter::Waiter;
@@ -18,15 +17,16 @@ use nacre_proto::config::ListenContext;
 use nacre_proto::text::Text;
 use std::collections::BTreeSet;
 
-impl HomeState {
+impl ConfigListeners {
     /// Whether a copy that differs from the tables could be newer than they are.
-    pub(crate) fn may_be_newer(&self, copy: Option<Md5>) -> bool {
-        self.settings.configs_may_lag && copy.is_some()
+    pub(crate) fn may_be_newer(&self, cx: &Context, copy: Option<Md5>) -> bool {
+        cx.env.settings.configs_may_lag && copy.is_some()
     }
 
     /// Queues a record, whose copies of these configs are unverified, for the next round.
     pub(crate) fn verify_later(
         &mut self,
+        cx: &mut Context,
         record: Unverified,
         keys: impl IntoIterator<Item = ConfigKey>,
     ) {
@@ -35,22 +35,23 @@ impl HomeState {
         verifier.covered.remove(&record);
         verifier.verified.remove(&record);
         verifier.next.insert(record);
-        self.counters.configs.withheld += u64::from(verifier.is_stalled);
+        cx.env.counters.configs.withheld += u64::from(verifier.is_stalled);
     }
 
     /// Responds to a listen request after the next round. False if it cannot wait.
     pub(crate) fn defer_response(
         &mut self,
+        cx: &mut Context,
         waiter: Waiter,
         tag: Option<&str>,
         differences: &[Difference<'_>],
     ) -> bool {
         let verifier = &mut self.verifier;
-        if verifier.is_stalled || self.phase != Phase::Serving {
+        if verifier.is_stalled || cx.env.phase != Phase::Serving {
             return false;
         }
         if verifier.contexts + differences.len() > DEFERRED_CONTEXTS_PER_CORE_MAX {
-            self.counters.configs.unverified_over += 1;
+            cx.env.counters.configs.unverified_over += 1;
             return false;
         }
         verifier.contexts += differences.len();
@@ -61,39 +62,49 @@ impl HomeState {
     }
 
     /// Sends due responses, releases a slice of the verified records, and starts a round if due.
-    pub(crate) fn verify_some(&mut self, turn: &mut Turn<'_>) {
-        let mut left = LOOKS_PER_TURN_MAX;
+    /// `left` starts at [`LOOKS_PER_TURN_MAX`](crate::limits::LOOKS_PER_TURN_MAX). Stops early with
+    /// the slot of a connection whose fuzzy watches the caller must release before it calls again.
+    pub(crate) fn verify_some(
+        &mut self,
+        cx: &mut Context,
+        left: &mut usize,
+        turn: &mut Turn<'_>,
+    ) -> Option<u32> {
         // Responses come first, so that their listeners are not also sent a notification.
-        while left > 0 && self.verifier.is_response_due() {
-            left = left.saturating_sub(self.send_deferred_response(turn));
+        while *left > 0 && self.verifier.is_response_due() {
+            *left = left.saturating_sub(self.send_deferred_response(cx, turn));
         }
-        for _ in 0..left {
+        while *left > 0 {
+            *left -= 1;
             match self.verifier.verified.pop_first() {
-                Some(Unverified::Listener(index)) => self.release_listener(index),
-                Some(Unverified::Poll(poll)) => self.polls.release(poll, &self.config_tables, turn),
-                Some(Unverified::Watches(slot)) => self.release_deletions(slot, turn),
+                Some(Unverified::Listener(index)) => self.listeners.release_listener(cx, index),
+                Some(Unverified::Poll(poll)) => {
+                    self.polls.release(poll, &cx.env.config_tables, turn)
+                }
+                Some(Unverified::Watches(slot)) => return Some(slot),
                 None => break,
             }
         }
         if self.verifier.is_round_due() {
-            self.start_round(turn);
+            self.start_round(cx, turn);
         }
+        None
     }
 
     /// The node stops: no response waits any longer.
-    pub(crate) fn send_deferred_responses(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn send_deferred_responses(&mut self, cx: &mut Context, turn: &mut Turn<'_>) {
         while !self.verifier.responses.is_empty() {
-            self.send_deferred_response(turn);
+            self.send_deferred_response(cx, turn);
         }
     }
 
     /// Sends the oldest deferred response. Returns the number of its contexts.
-    fn send_deferred_response(&mut self, turn: &mut Turn<'_>) -> usize {
+    fn send_deferred_response(&mut self, cx: &mut Context, turn: &mut Turn<'_>) -> usize {
         let Some(response) = self.verifier.responses.pop_front() else { return 0 };
         let DeferredResponse { waiter, tag, mut differences, .. } = response;
         let count = differences.len();
         self.verifier.contexts -= count;
-        if self.table.get(waiter.conn).is_none() {
+        if cx.conns.get(waiter.conn).is_none() {
             return count;
         }
         differences.retain(|(_, key)| {
@@ -102,18 +113,18 @@ impl HomeState {
             if !self.verifier.verified.remove(&Unverified::Listener(index)) {
                 return false;
             }
-            self.mark_verified(index);
+            self.listeners.mark_verified(index);
             let (entry, who) =
-                (self.config_tables.get(key.name()), self.who(waiter, tag.as_deref()));
+                (cx.env.config_tables.get(key.name()), cx.conns.who(waiter, tag.as_deref()));
             let seen = entry.as_ref().and_then(|entry| entry.seen_by(who.labels()));
-            seen.map(|seen| seen.md5) != self.listeners.records[index].client.md5
+            seen.map(|seen| seen.md5) != self.listeners.records()[index].client.md5
         });
         let body = response::config::changed(differences.iter().map(|(context, _)| context));
-        self.answer(waiter, body, turn);
+        cx.conns.answer(waiter, body, turn);
         count
     }
 
-    fn start_round(&mut self, turn: &mut Turn<'_>) {
+    fn start_round(&mut self, cx: &mut Context, turn: &mut Turn<'_>) {
         let verifier = &mut self.verifier;
         verifier.started += 1;
         (verifier.is_in_flight, verifier.is_overdue) = (true, false);
@@ -121,21 +132,21 @@ impl HomeState {
         add_keys(&mut verifier.covered_keys, std::mem::take(&mut verifier.next_keys));
         let fits = verifier.covered_keys.len() <= CONFIGS_PER_ROUND_MAX;
         let keys = fits.then(|| verifier.covered_keys.iter().cloned().collect());
-        self.counters.configs.unverified_over += u64::from(!fits);
+        cx.env.counters.configs.unverified_over += u64::from(!fits);
         let timer = Timer::Verification(verifier.started as u32);
-        self.wheel.insert(turn.lived_ms + u64::from(VERIFY_WAIT_MS), timer);
-        let waiter = Waiter::of_verification(self.home);
+        cx.env.wheel.insert(turn.lived_ms + u64::from(VERIFY_WAIT_MS), timer);
+        let waiter = Waiter::of_verification(cx.env.home);
         let request =
             CoreRequest::ReadState { waiter, question: Box::new(StateQuery::SyncConfigs(keys)) };
-        self.lanes.send_or_queue(self.map.durable(), request, turn);
+        cx.env.lanes.send_or_queue(cx.env.map.durable(), request, turn);
     }
 
     /// Handles the result of the round in flight.
-    pub(crate) fn round_ended(&mut self, answer: &Answer) {
+    pub(crate) fn round_ended(&mut self, cx: &mut Context, answer: &Answer) {
         let verifier = &mut self.verifier;
         verifier.is_in_flight = false;
         if !matches!(answer, Answer::StateReply(reply) if **reply == StateReply::Current) {
-            return self.stall();
+            return self.stall(cx);
         }
         (verifier.confirmed, verifier.is_stalled) = (verifier.started, false);
         move_all(&mut verifier.covered, &mut verifier.verified);
@@ -143,19 +154,20 @@ impl HomeState {
     }
 
     /// The timer of a round expired.
-    pub(crate) fn round_due(&mut self, round: u32) {
+    pub(crate) fn round_due(&mut self, cx: &mut Context, round: u32) {
         if round == self.verifier.started as u32 {
             self.verifier.is_overdue = true;
             if self.verifier.is_in_flight {
-                self.stall();
+                self.stall(cx);
             }
         }
     }
 
-    fn stall(&mut self) {
+    fn stall(&mut self, cx: &mut Context) {
         let verifier = &mut self.verifier;
         if !std::mem::replace(&mut verifier.is_stalled, true) {
-            self.counters.configs.withheld += (verifier.covered.len() + verifier.next.len()) as u64;
+            cx.env.counters.configs.withheld +=
+                (verifier.covered.len() + verifier.next.len()) as u64;
         }
     }
 }

@@ -68,12 +68,12 @@ fn poll(node: &mut ConfigFixture, hold_ms: Option<u32>, copies: &[(&str, &str)])
 }
 
 fn end_round(node: &mut ConfigFixture, is_confirmed: bool) -> Vec<Effect> {
-    assert!(node.bench.home.verifier.is_in_flight);
+    assert!(node.bench.home.listeners.verifier.is_in_flight);
     let answer = match is_confirmed {
         true => Answer::StateReply(Box::new(StateReply::Current)),
         false => Answer::Refused(Refused::busy("no quorum")),
     };
-    let waiter = Waiter::of_verification(node.bench.home.home);
+    let waiter = Waiter::of_verification(node.bench.home.cx.env.home);
     let effects = node.bench.tell(CoreReply::Opened { waiter, answer });
     drained(node, effects)
 }
@@ -110,7 +110,7 @@ fn starting_clients_and_ordinary_changes_need_no_round() {
     assert_eq!(notified(&effects), ["a"]);
     node.bench.ack(conn, id(&pushes(&effects)[0]), true);
     assert_eq!(changed(&listen(&mut node, conn, &[("a", "v1")])), ["a"]);
-    assert_eq!(node.bench.home.verifier.started, 0);
+    assert_eq!(node.bench.home.listeners.verifier.started, 0);
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn a_response_waits_for_the_round_and_reflects_what_was_applied_meanwhile() {
     assert_eq!(changed(&effects), ["deleted"]);
     assert_eq!(notified(&effects), NONE);
     assert_eq!(notified(&node.publish("a", "v4")), ["a"]);
-    assert_eq!(node.bench.home.counters.configs.withheld, 0);
+    assert_eq!(node.bench.home.cx.env.counters.configs.withheld, 0);
 }
 
 #[test]
@@ -143,9 +143,9 @@ fn a_round_names_its_configs_until_one_is_confirmed() {
     for number in 0..CONFIGS_PER_ROUND_MAX + 10 {
         listen(&mut node, conn, &[(&number.to_string(), "x")]);
     }
-    assert_eq!(node.bench.home.verifier.next_keys.len(), CONFIGS_PER_ROUND_MAX + 1);
+    assert_eq!(node.bench.home.listeners.verifier.next_keys.len(), CONFIGS_PER_ROUND_MAX + 1);
     assert_eq!(named(&end_round(&mut node, true)), None);
-    assert_eq!(node.bench.home.counters.configs.unverified_over, 1);
+    assert_eq!(node.bench.home.cx.env.counters.configs.unverified_over, 1);
 }
 
 #[test]
@@ -166,14 +166,14 @@ fn notifications_are_withheld_until_the_quorum_returns() {
     // Neither a query nor another listen request makes a copy known.
     node.answer(conn, Kind::ConfigQuery, r#"{"dataId":"a","group":"g"}"#);
     assert_eq!(changed(&listen(&mut node, conn, &[("new", "x"), ("deleted", "x")])), NONE);
-    assert_eq!(node.bench.home.counters.configs.withheld, 4);
+    assert_eq!(node.bench.home.cx.env.counters.configs.withheld, 4);
     assert_eq!(requests(&end_round(&mut node, false)).len(), 1);
     assert_eq!(end_round(&mut node, false), [], "an immediate failure is retried later");
     assert_eq!(requests(&pass(&mut node, WAIT_MS)).len(), 1);
     assert_eq!(node.publish("new", "x"), []);
     assert_eq!(notified(&end_round(&mut node, true)), ["a", "deleted"]);
-    assert!(!node.bench.home.verifier.is_in_flight);
-    assert_eq!(node.bench.home.counters.configs.repeated, 0);
+    assert!(!node.bench.home.listeners.verifier.is_in_flight);
+    assert_eq!(node.bench.home.cx.env.counters.configs.repeated, 0);
 }
 
 #[test]
@@ -239,12 +239,12 @@ fn what_waits_for_a_round_is_limited() {
     let known: Vec<_> =
         (0..=UNVERIFIED_NAMES_PER_CONNECTION_MAX).map(|name| format!("{name}+g+public")).collect();
     watch(&mut node, conn, &known);
-    assert_eq!(node.bench.home.counters.configs.unverified_over, 1);
+    assert_eq!(node.bench.home.cx.env.counters.configs.unverified_over, 1);
     for _ in 0..DEFERRED_CONTEXTS_PER_CORE_MAX / 64 {
         assert_eq!(listen(&mut node, conn, &[("a", "v0"); 64]), []);
     }
     assert_eq!(changed(&listen(&mut node, conn, &[("a", "v0")])), NONE);
-    assert_eq!(node.bench.home.counters.configs.unverified_over, 2);
+    assert_eq!(node.bench.home.cx.env.counters.configs.unverified_over, 2);
 }
 
 #[test]

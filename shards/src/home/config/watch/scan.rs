@@ -3,13 +3,15 @@
 use crate::auth::Kind;
 use crate::auth::resource::of_config;
 use crate::config::class::ConfigClass;
-use crate::home::HomeState;
+use crate::home::config::ConfigListeners;
 use crate::home::config::verify::Unverified;
-use crate::home::config::watch::{Scan, exists, parse_group_key};
+use crate::home::config::watch::{Scan, Scans, exists, parse_group_key};
 use crate::home::conns::connection::Links;
+use crate::home::conns::{Close, Connections};
+use crate::home::context::Context;
+use crate::home::env::Env;
 use crate::home::fuzzy::delivery::{Fuzzy, Pace};
-use crate::home::fuzzy::patterns::Patterns;
-use crate::home::fuzzy::{Configs, FuzzyModule};
+use crate::home::fuzzy::{Configs, FuzzyModule, FuzzyWatches, fuzzy_of};
 use crate::home::turn::Turn;
 use crate::key::{ConfigKey, ConnKey, SLOTS};
 use crate::limits::FUZZY_PATTERNS_PER_CORE_MAX;
@@ -45,23 +47,19 @@ impl FuzzyModule for Configs {
         &mut links.config_fuzzy
     }
 
-    fn patterns(home: &mut HomeState) -> &mut Patterns<ConfigKey> {
-        &mut home.config_patterns
-    }
-
     fn timer(slot: u32) -> Timer {
         Timer::ConfigFuzzy(slot)
     }
 
     /// No other core has state of the watch.
-    fn ended(_: &mut HomeState, _: ConnKey, _: Box<str>, _: &mut Turn<'_>) {}
+    fn ended(_: &mut Context, _: ConnKey, _: Box<str>, _: &mut Turn<'_>) {}
 
-    fn discloses(home: &mut HomeState, slot: u32, key: &ConfigKey, change: NameChange) -> bool {
-        if !home.may_be_hidden(slot, key) {
+    fn discloses(cx: &mut Context, slot: u32, key: &ConfigKey, change: NameChange) -> bool {
+        if !cx.conns.may_be_hidden(slot, key) {
             return true;
         }
-        let is_visible = home.is_visible(slot, key);
-        let Some(fuzzy) = home.fuzzy_of::<Self>(slot) else { return false };
+        let is_visible = cx.conns.is_visible(&cx.env, slot, key);
+        let Some(fuzzy) = fuzzy_of::<Self>(&mut cx.conns, slot) else { return false };
         if change == NameChange::Deleted {
             return fuzzy.disclosed.remove(key);
         }
@@ -78,57 +76,53 @@ impl FuzzyModule for Configs {
     }
 }
 
-impl HomeState {
+impl Scans {
     pub(crate) fn config_fuzzy(
         &mut self,
+        cx: &mut Context,
         waiter: Waiter,
         op: FuzzyOp,
+        watches: &mut FuzzyWatches<Configs>,
         turn: &mut Turn<'_>,
     ) -> Result<Option<Body>, Refusal> {
         let mut watch = match op {
             FuzzyOp::Cancel(pattern) => {
-                self.end_scans(waiter, &pattern, turn);
-                self.unwatch::<Configs>(waiter.conn, &pattern);
+                self.end_scans(cx, waiter, &pattern, turn);
+                watches.unwatch(cx, waiter.conn, &pattern);
                 return Ok(Some(response::config::fuzzy()));
             }
             FuzzyOp::Watch(watch) => watch,
         };
         // This watch also covers what an unfinished earlier one would have sent.
-        let from_nothing = self.end_scans(waiter, &watch.pattern, turn);
+        let from_nothing = self.end_scans(cx, waiter, &watch.pattern, turn);
         watch.initializing |= from_nothing;
         let pattern = Pattern::parse(&watch.pattern).expect("parsed when it was accepted");
-        if !self.has_pattern_room(&watch.pattern, pattern.namespace()) {
-            self.counters.configs.patterns_refused += 1;
+        if !self.has_pattern_room(cx, watches, &watch.pattern, pattern.namespace()) {
+            cx.env.counters.configs.patterns_refused += 1;
             return Err(over(Code::FuzzyWatchPatternOverLimit));
         }
-        self.watch::<Configs>(waiter.conn, &watch.pattern)?;
+        watches.watch(cx, waiter.conn, &watch.pattern)?;
         let found = BTreeSet::new();
         self.scans.push_back(Scan { waiter, watch, pattern, from_nothing, next_slot: 0, found });
         Ok(None)
     }
 
-    /// Whether a config could belong to another user's private AI resource.
-    fn may_be_hidden(&self, slot: u32, key: &ConfigKey) -> bool {
-        let name = key.name();
-        self.has_user(slot) && !ConfigClass::from_key(name.group, name.data_id).is_user()
-    }
-
-    fn is_visible(&self, slot: u32, key: &ConfigKey) -> bool {
-        let (connection, tables) = (self.table.at(slot), &self.config_tables);
-        !self.may_be_hidden(slot, key)
-            || self.connection_users.may_read(connection, tables, &of_config(key))
-    }
-
     /// Whether the limits of the namespace and of the core allow this pattern.
-    fn has_pattern_room(&self, text: &str, namespace: &str) -> bool {
+    fn has_pattern_room(
+        &self,
+        cx: &Context,
+        watches: &FuzzyWatches<Configs>,
+        text: &str,
+        namespace: &str,
+    ) -> bool {
         let scanned =
             self.scans.iter().map(|scan| (&*scan.watch.pattern, scan.pattern.namespace()));
         let new = scanned.chain([(text, namespace)]);
-        let new: BTreeSet<_> = new.filter(|(text, _)| !self.config_patterns.has(text)).collect();
-        let all = self.config_patterns.namespaces().chain(new.iter().map(|(_, of)| *of));
-        let max = self.settings.config.fuzzy_patterns_max;
+        let new: BTreeSet<_> = new.filter(|(text, _)| !watches.patterns().has(text)).collect();
+        let all = watches.patterns().namespaces().chain(new.iter().map(|(_, of)| *of));
+        let max = cx.env.settings.config.fuzzy_patterns_max;
         all.filter(|of| *of == namespace).count() <= max
-            && self.config_patterns.len() + new.len() <= FUZZY_PATTERNS_PER_CORE_MAX.max(max)
+            && watches.patterns().len() + new.len() <= FUZZY_PATTERNS_PER_CORE_MAX.max(max)
     }
 
     /// A config appeared: adds it to running scans, which may have passed its slot.
@@ -141,43 +135,56 @@ impl HomeState {
     /// Ends unfinished scans for a pattern that is cancelled or watched again. They are answered
     /// first, or the client would take a late answer for a new watch. Returns true if one of them
     /// was an initial watch.
-    fn end_scans(&mut self, waiter: Waiter, pattern: &str, turn: &mut Turn<'_>) -> bool {
+    fn end_scans(
+        &mut self,
+        cx: &mut Context,
+        waiter: Waiter,
+        pattern: &str,
+        turn: &mut Turn<'_>,
+    ) -> bool {
         let mut from_nothing = false;
         let of_it =
             |scan: &Scan| scan.waiter.conn == waiter.conn && *scan.watch.pattern == *pattern;
         while let Some(at) = self.scans.iter().position(of_it) {
             let scan = self.scans.remove(at).expect("found above");
             from_nothing |= scan.watch.initializing;
-            self.answer(scan.waiter, response::config::fuzzy(), turn);
+            cx.conns.answer(scan.waiter, response::config::fuzzy(), turn);
         }
         from_nothing
     }
 
     /// Continues the scan at the head of the queue.
-    pub(crate) fn scan_some(&mut self, turn: &mut Turn<'_>) {
-        let Some(mut scan) = self.scans.pop_front() else { return };
-        if self.table.get(scan.waiter.conn).is_none() {
-            return;
+    pub(crate) fn scan_some(
+        &mut self,
+        cx: &mut Context,
+        watches: &mut FuzzyWatches<Configs>,
+        listeners: &mut ConfigListeners,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), Close> {
+        let Some(mut scan) = self.scans.pop_front() else { return Ok(()) };
+        if cx.conns.get(scan.waiter.conn).is_none() {
+            return Ok(());
         }
-        let max = self.settings.config.fuzzy_matches_max;
+        let max = cx.env.settings.config.fuzzy_matches_max;
         let slot = scan.waiter.conn.slot;
-        scan.walk(&self.config_tables, max, |key| self.is_visible(slot, key));
+        scan.walk(&cx.env.config_tables, max, |key| cx.conns.is_visible(&cx.env, slot, key));
         if scan.next_slot < SLOTS {
-            return self.scans.push_back(scan);
+            self.scans.push_back(scan);
+            return Ok(());
         }
         let Scan { waiter, watch, pattern, from_nothing, mut found, .. } = scan;
         // Also drops configs that vanished during the scan: their own message may have been sent
         // before.
         found.retain(|key| {
-            exists(&self.config_tables, key)
-                && Configs::discloses(self, slot, key, NameChange::Added)
+            exists(&cx.env.config_tables, key)
+                && Configs::discloses(cx, slot, key, NameChange::Added)
         });
         let is_over = found.len() > max;
         while found.len() > max {
             found.pop_last();
         }
         let body = if is_over {
-            self.counters.configs.matches_over += 1;
+            cx.env.counters.configs.matches_over += 1;
             over(Code::FuzzyWatchMatchOverLimit).body(nacre_proto::request::Kind::ConfigFuzzyWatch)
         } else {
             response::config::fuzzy()
@@ -188,42 +195,71 @@ impl HomeState {
         let mut differences: Vec<_> = added.collect();
         if !is_over {
             // A hidden config is reported like a missing one.
-            let is_gone =
-                |key: &ConfigKey| !exists(&self.config_tables, key) || !self.is_visible(slot, key);
+            let is_gone = |key: &ConfigKey| {
+                !exists(&cx.env.config_tables, key) || !cx.conns.is_visible(&cx.env, slot, key)
+            };
             let gone: Vec<_> = known.into_iter().filter(is_gone).collect();
-            if self.settings.configs_may_lag && !gone.is_empty() {
-                self.withhold_deletions(waiter.conn.slot, &pattern, gone);
+            if cx.env.settings.configs_may_lag && !gone.is_empty() {
+                self.withhold_deletions(cx, listeners, waiter.conn.slot, &pattern, gone);
             } else {
                 differences.extend(gone.into_iter().map(|key| (key, NameChange::Deleted)));
             }
         }
-        self.answer(waiter, body, turn);
+        cx.conns.answer(waiter, body, turn);
         // A client that restarts its synchronisation forgets what it received before the answer, so
         // pending changes are sent again.
-        let tables = self.config_tables.clone();
+        let tables = cx.env.config_tables.clone();
         let truth = |key: &ConfigKey| {
             let change = if exists(&tables, key) { NameChange::Added } else { NameChange::Deleted };
             pattern.matches(key).then_some(change)
         };
-        self.refresh::<Configs>(waiter.conn, truth, turn);
-        self.watched::<Configs>(waiter.conn, &watch, differences, turn);
+        watches.refresh(cx, waiter.conn, truth, turn);
+        watches.watched(cx, waiter.conn, &watch, differences, turn)
     }
 
     /// The client may know configs that this node has yet to receive.
-    fn withhold_deletions(&mut self, slot: u32, pattern: &Pattern, names: Vec<ConfigKey>) {
-        let Some(fuzzy) = self.fuzzy_of::<Configs>(slot) else { return };
+    fn withhold_deletions(
+        &mut self,
+        cx: &mut Context,
+        listeners: &mut ConfigListeners,
+        slot: u32,
+        pattern: &Pattern,
+        names: Vec<ConfigKey>,
+    ) {
+        let Some(fuzzy) = fuzzy_of::<Configs>(&mut cx.conns, slot) else { return };
         let fits = fuzzy.withhold_deletions(pattern, names.clone());
-        self.counters.configs.unverified_over += u64::from(!fits);
-        self.verify_later(Unverified::Watches(slot), names);
+        cx.env.counters.configs.unverified_over += u64::from(!fits);
+        listeners.verify_later(cx, Unverified::Watches(slot), names);
+    }
+}
+
+impl Connections {
+    /// Whether a config could belong to another user's private AI resource.
+    fn may_be_hidden(&self, slot: u32, key: &ConfigKey) -> bool {
+        let name = key.name();
+        self.has_user(slot) && !ConfigClass::from_key(name.group, name.data_id).is_user()
     }
 
+    pub(crate) fn is_visible(&self, env: &Env, slot: u32, key: &ConfigKey) -> bool {
+        let (connection, tables) = (self.at(slot), &env.config_tables);
+        !self.may_be_hidden(slot, key) || self.may_read(connection, tables, &of_config(key))
+    }
+}
+
+impl FuzzyWatches<Configs> {
     /// A round has confirmed that the configs that this node lacks are deleted.
-    pub(crate) fn release_deletions(&mut self, slot: u32, turn: &mut Turn<'_>) {
-        let tables = self.config_tables.clone();
-        let Some(fuzzy) = self.fuzzy_of::<Configs>(slot) else { return };
+    pub(crate) fn release_deletions(
+        &mut self,
+        cx: &mut Context,
+        slot: u32,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), Close> {
+        let tables = cx.env.config_tables.clone();
+        let Some(fuzzy) = fuzzy_of::<Configs>(&mut cx.conns, slot) else { return Ok(()) };
         fuzzy.release_deletions(|key| exists(&tables, key), turn.lived_ms);
-        self.within_bound_or_close::<Configs>(slot, turn);
-        self.resume_fuzzy::<Configs>(slot);
+        self.within_bound_or_close(cx, slot)?;
+        self.resume_fuzzy(cx, slot);
+        Ok(())
     }
 }
 

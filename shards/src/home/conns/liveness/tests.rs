@@ -41,7 +41,7 @@ fn silence_is_asked_about_and_ends_in_ejection() {
     let effects = bench.pass(600);
     assert_eq!(closes(&effects), [CloseReason::Ejected]);
     assert_eq!(requests(&effects).len(), 1, "what it published goes at once: {effects:?}");
-    assert_eq!(bench.home.counters.closes.ejected, 1);
+    assert_eq!(bench.home.cx.env.counters.closes.ejected, 1);
     assert_eq!(bench.handle(Message::Disconnected { conn }), []);
 }
 
@@ -115,7 +115,7 @@ fn one_that_does_not_read_is_not_written_to_and_closed_at_last() {
             tag: None,
             request: Ok(None),
         });
-        bench.home.table.get_mut(conn).unwrap().last_active_ms = bench.now_ms;
+        bench.home.cx.conns.get_mut(conn).unwrap().last_active_ms = bench.now_ms;
     }
     assert_eq!(effects, [Effect::Close { conn, reason: CloseReason::TooSlow }]);
 
@@ -177,7 +177,7 @@ fn a_crowd_that_fell_silent_is_asked_a_few_at_a_time() {
     }
     assert_eq!(asked, 500, "each of them, once");
     assert!(turns >= 500 / LATE_PER_TURN_MAX, "{turns}");
-    assert_eq!(bench.home.counters.detections, 500);
+    assert_eq!(bench.home.cx.env.counters.detections, 500);
 }
 
 fn lock_client(bench: &mut Fixture) -> ConnKey {
@@ -187,7 +187,9 @@ fn lock_client(bench: &mut Fixture) -> ConnKey {
 }
 
 fn redirect(bench: &mut Fixture, to: Option<Place>) -> Vec<Effect> {
-    bench.turn(|home, turn| home.reset(&Reset { which: Which::Any(9), to }, turn))
+    bench.turn(|home, turn| {
+        home.cx.conns.reset(&mut home.cx.env, &Reset { which: Which::Any(9), to }, turn)
+    })
 }
 
 #[test]
@@ -204,13 +206,17 @@ fn lock_clients_are_not_rebalanced_but_leave_an_impaired_node() {
 fn a_client_may_ignore_an_optional_redirect() {
     let mut bench = Fixture::new(Settings { has_peers: true, ..Settings::default() });
     let conn = bench.client(1);
-    let mut reset = |which| bench.turn(|home, turn| home.reset(&Reset { which, to: None }, turn));
+    let mut reset = |which| {
+        bench.turn(|home, turn| {
+            home.cx.conns.reset(&mut home.cx.env, &Reset { which, to: None }, turn)
+        })
+    };
     assert_eq!(pushes(&reset(Which::Subscribers)).len(), 0, "it has no subscription");
     assert_eq!(pushes(&reset(Which::Optional)).len(), 1);
     assert_eq!(pushes(&reset(Which::Optional)).len(), 0, "the first is pending");
     let effects = bench.pass(u64::from(OPTIONAL_REDIRECT_MS) + 1_000);
     assert!(effects.is_empty(), "{effects:?}");
-    assert_eq!(bench.home.table.get(conn).map(|it| it.waiting), Some(Waiting::Nothing));
+    assert_eq!(bench.home.cx.conns.get(conn).map(|it| it.waiting), Some(Waiting::Nothing));
 }
 
 #[test]

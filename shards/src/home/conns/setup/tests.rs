@@ -23,7 +23,7 @@ fn setup_is_acknowledged_only_to_those_that_sent_abilities() {
 
     let old = bench.connect(2);
     assert_eq!(bench.set_up(old, "naming", false), []);
-    assert_eq!(bench.home.counters.modules[0], 2);
+    assert_eq!(bench.home.cx.env.counters.modules[0], 2);
 }
 
 #[test]
@@ -48,7 +48,7 @@ fn a_closed_connection_answers_301_until_its_transport_is_gone() {
     let (_, text, _) = reply(&bench.call(conn, 1, Request::HealthCheck));
     assert!(text.contains("301"), "{text}");
     assert_eq!(bench.handle(Message::Disconnected { conn }), []);
-    assert_eq!(bench.home.table.len(), 0);
+    assert_eq!(bench.home.cx.conns.table().len(), 0);
 }
 
 #[test]
@@ -69,9 +69,9 @@ fn leaving_takes_everything_back() {
         CoreRequest::Withdraw { waiter, service: service(2) },
     ];
     assert_eq!(requests(&effects), expected.iter().collect::<Vec<_>>());
-    assert_eq!(bench.home.counters.modules, [0; Module::ALL.len()]);
-    assert!(bench.home.profiles.is_empty() && bench.home.table.is_empty());
-    assert!(bench.home.subscriptions.topics.is_empty());
+    assert_eq!(bench.home.cx.env.counters.modules, [0; Module::ALL.len()]);
+    assert!(bench.home.cx.conns.profiles().is_empty() && bench.home.cx.conns.table().is_empty());
+    assert!(bench.home.subscriptions.topics().is_empty());
     assert_eq!(
         bench.handle(Message::Disconnected { conn }),
         [],
@@ -100,5 +100,7 @@ fn after_stopping_leaving_changes_nothing() {
     bench.register(conn, &service(1), "registerInstance");
     bench.handle(Message::Stopping);
     assert_eq!(bench.handle(Message::Disconnected { conn }), []);
-    assert!(bench.home.subscriptions.records.is_empty() && bench.home.table.is_empty());
+    assert!(
+        bench.home.subscriptions.records().is_empty() && bench.home.cx.conns.table().is_empty()
+    );
 }

@@ -7,7 +7,8 @@
 use super::ConnectionUsers;
 use crate::config::table::Tables;
 use crate::containers::slab::END;
-use crate::home::HomeState;
+use crate::home::conns::{Close, Connections};
+use crate::home::env::Env;
 use crate::home::turn::Turn;
 use crate::key::ConnKey;
 use crate::limits::{PUSHES_PER_TURN_MAX, REJECTED_RECONNECT_MS, VISITS_PER_TURN_MAX};
@@ -29,35 +30,42 @@ impl ConnectionUsers {
     }
 }
 
-impl HomeState {
+impl Connections {
     /// Schedules a reconnect. The Go and Rust SDKs repeat their registrations and subscriptions
     /// only once per connection, so they would not recover after their next login.
-    pub(crate) fn token_rejected(&mut self, conn: ConnKey, kind: Kind, turn: &Turn<'_>) {
+    pub(crate) fn token_rejected(
+        &mut self,
+        env: &mut Env,
+        conn: ConnKey,
+        kind: Kind,
+        turn: &Turn<'_>,
+    ) {
         let Some(connection) = self.table.get_mut(conn) else { return };
         let is_redo = matches!(kind, Kind::Instance | Kind::BatchInstance | Kind::SubscribeService);
         if is_redo
             && connection.user == END
             && !std::mem::replace(&mut connection.is_rejected, true)
         {
-            self.wheel.insert(turn.lived_ms + REJECTED_RECONNECT_MS, Timer::Rejected(conn.slot));
+            env.wheel.insert(turn.lived_ms + REJECTED_RECONNECT_MS, Timer::Rejected(conn.slot));
         }
     }
 
     /// Closes the connection, unless it has registered or subscribed meanwhile.
-    pub(crate) fn rejected_due(&mut self, slot: u32, turn: &mut Turn<'_>) {
+    pub(crate) fn rejected_due(&mut self, slot: u32) -> Result<(), Close> {
         let connection = self.table.at(slot).filter(|it| it.is_rejected && it.user == END);
         if let Some(conn) = connection.map(|connection| self.table.key_of(slot, connection)) {
-            self.close(conn, CloseReason::Revoked, turn);
+            return Err(Close(conn, CloseReason::Revoked));
         }
+        Ok(())
     }
 
-    /// Checks a bounded number of connections.
-    pub(crate) fn close_revoked(&mut self, turn: &mut Turn<'_>) {
+    /// Checks a bounded number of connections. Returns those to close.
+    pub(crate) fn next_revoked(&mut self, env: &mut Env) -> Vec<ConnKey> {
+        let mut revoked = Vec::new();
         if !self.connection_users.is_sweeping() {
-            return;
+            return revoked;
         }
-        let all = self.config_tables.identities().kept();
-        let mut closed = 0;
+        let all = env.config_tables.identities().kept();
         for slot in (0..self.connection_users.unchecked_slots).rev().take(VISITS_PER_TURN_MAX) {
             self.connection_users.unchecked_slots = slot;
             let Some(connection) = self.table.at(slot) else { continue };
@@ -65,12 +73,12 @@ impl HomeState {
             if connection.user == END || !all.is_revoked(users.get(connection.user)) {
                 continue;
             }
-            self.counters.withheld += u64::from(connection.subscriptions.count);
-            self.close(self.table.key_of(slot, connection), CloseReason::Revoked, turn);
-            closed += 1;
-            if closed == PUSHES_PER_TURN_MAX {
-                return;
+            env.counters.withheld += u64::from(connection.subscriptions.count);
+            revoked.push(self.table.key_of(slot, connection));
+            if revoked.len() == PUSHES_PER_TURN_MAX {
+                return revoked;
             }
         }
+        revoked
     }
 }

@@ -2,8 +2,8 @@ use crate::auth::identities::{Rights, Secret};
 use crate::durable::command::Command;
 use crate::durable::identity::change::Change;
 use crate::home::config::fixture::{ConfigFixture, id, pushes};
-use crate::home::conns::users::rights::{LISTED_MIN, list};
 use crate::home::fixture::{requests, service};
+use crate::home::push::fan_out::{LISTED_MIN, list};
 use crate::key::ConnKey;
 use crate::message::effect::Effect;
 use crate::message::{CoreReply, CoreRequest, Message};
@@ -76,7 +76,7 @@ fn a_listener_is_told_while_he_may_and_catches_up_when_he_may_again() {
     assert_eq!(pushes(&may(&mut centre, false)), []);
     assert_eq!(pushes(&centre.publish("d", "three")), []);
     assert_eq!(pushes(&centre.publish("d", "four")), []);
-    assert_eq!(centre.bench.home.counters.withheld, 1, "checked once, then not again");
+    assert_eq!(centre.bench.home.cx.env.counters.withheld, 1, "checked once, then not again");
     // An unrelated change.
     assert_eq!(pushes(&change(&mut centre, Change::DeleteUser { name: "eve" })), []);
     assert_eq!(pushes(&centre.bench.pass(15_000)), [], "no retry without a change of permissions");
@@ -113,7 +113,7 @@ fn a_connection_is_its_last_users() {
     assert_eq!(pushes(&centre.publish("d", "three")).len(), 0, "the withheld one is in flight");
     centre.bench.handle(Message::Disconnected { conn });
     assert!(
-        centre.bench.home.connection_users.users.is_empty(),
+        centre.bench.home.cx.conns.connection_users.users.is_empty(),
         "users are removed with their connections"
     );
 }
@@ -174,7 +174,7 @@ fn fuzzy_watches_end_on_both_sides() {
     assert_eq!(pushes(&centre.publish("a", "x")).len(), 1);
     may(&mut centre, false);
     assert_eq!(pushes(&centre.publish("b", "x")), []);
-    assert_eq!(centre.bench.home.config_patterns.len(), 0, "ended");
+    assert_eq!(centre.bench.home.config_watches.patterns().len(), 0, "ended");
 
     let naming = centre.bench.client(2);
     known(&mut centre, naming, "eve");

@@ -62,11 +62,11 @@ fn no_ack_is_a_failure_after_5_s_and_repeated_after_1_s_for_ever() {
     bench.changed(&service(0), 2);
     assert_eq!(revisions(&bench.drain()), [2]);
     for _ in 0..3 {
-        bench.home.table.get_mut(conn).unwrap().last_active_ms = bench.now_ms;
+        bench.home.cx.conns.get_mut(conn).unwrap().last_active_ms = bench.now_ms;
         let repeated = bench.pass(6_000 + 2 * 32);
         assert_eq!(revisions(&repeated), [2]);
     }
-    assert_eq!(bench.home.counters.pushes.failed, 3);
+    assert_eq!(bench.home.cx.env.counters.pushes.failed, 3);
 }
 
 #[test]
@@ -146,7 +146,7 @@ fn in_a_storm_changes_are_told_together() {
     bench.changed(&service(0), 6);
     assert_eq!(bench.pass(2_960), []);
     assert_eq!(revisions(&bench.pass(80)), [6], "3 s at most");
-    assert_eq!(bench.home.counters.storm_delays, 3);
+    assert_eq!(bench.home.cx.env.counters.storm_delays, 3);
 }
 
 #[test]
@@ -209,7 +209,7 @@ fn the_ack_timeout_starts_when_the_push_is_written() {
     assert_eq!(bench.pass(8_000), []);
     bench.handle(Message::Congested { conn, congested: false });
     assert_eq!(bench.pass(4_900), []);
-    assert_eq!(bench.home.counters.pushes.failed, 0);
+    assert_eq!(bench.home.cx.env.counters.pushes.failed, 0);
     bench.handle(Message::Congested { conn, congested: true });
     bench.handle(Message::Congested { conn, congested: false });
     assert_eq!(revisions(&bench.pass(1_200)), [2], "later congestion does not postpone the retry");

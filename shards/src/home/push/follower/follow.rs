@@ -1,6 +1,8 @@
 //! Answers calls that wait for a state, and tells the owner core of the interest.
 
-use crate::home::HomeState;
+use crate::home::context::Context;
+use crate::home::fuzzy::Services;
+use crate::home::push::Subscriptions;
 use crate::home::push::follower::{Followed, Followers, IDLE_MS};
 use crate::home::turn::{Phase, Turn};
 use crate::key::ServiceKey;
@@ -12,52 +14,63 @@ use crate::naming::view::{Filter, View};
 use crate::wheel::{NO_TICK, Tick, Timer, Wheel};
 use std::sync::Arc;
 
-impl HomeState {
+impl Followers {
     /// Answers with the state of a service as soon as it is newer than `after`.
     pub(crate) fn follow_next(
         &mut self,
+        cx: &mut Context,
         ticket: u32,
         key: ServiceKey,
         after: u64,
         turn: &mut Turn<'_>,
     ) -> Result<(), Refused> {
-        let index = match self.followers.find(&key) {
+        let index = match self.find(&key) {
             Some(index) => index,
-            None => self.begin_to_follow(key, turn)?,
+            None => self.begin_to_follow(cx, key, turn)?,
         };
-        let service = &mut self.followers.services[index];
+        let service = &mut self.services[index];
         if let Some(view) = service.view.as_ref().filter(|view| view.revision > after) {
             let answer = Answer::View(view.clone());
             turn.answer(ticket, answer);
-            self.followers.arm_idle(index, &mut self.wheel, turn);
+            self.arm_idle(index, &mut cx.env.wheel, turn);
             return Ok(());
         }
         service.waiting.push((ticket, after));
-        self.followers.by_ticket.insert(ticket, index);
+        self.by_ticket.insert(ticket, index);
         Ok(())
     }
 
-    fn begin_to_follow(&mut self, key: ServiceKey, turn: &mut Turn<'_>) -> Result<u32, Refused> {
-        let owner = self.map.owner(&key);
-        if self.followers.services.len() >= FOLLOWED_PER_CORE_MAX
-            || !self.lanes.has_room(owner, turn)
-        {
+    fn begin_to_follow(
+        &mut self,
+        cx: &mut Context,
+        key: ServiceKey,
+        turn: &mut Turn<'_>,
+    ) -> Result<u32, Refused> {
+        let owner = cx.env.map.owner(&key);
+        if self.services.len() >= FOLLOWED_PER_CORE_MAX || !cx.env.lanes.has_room(owner, turn) {
             return Err(Refused::busy("Server is busy, please try again later."));
         }
-        self.config_tables.budget().admit_watches(0, 1)?;
-        let waiter = Waiter::of_ticket(self.table.home(), 0);
+        cx.env.config_tables.budget().admit_watches(0, 1)?;
+        let waiter = Waiter::of_ticket(cx.conns.table().home(), 0);
         let filter = Box::new(Filter::all());
         let request = CoreRequest::Subscribe { waiter, service: key.clone(), filter };
         let followed = Followed { key, view: None, waiting: Vec::new(), timer: NO_TICK };
-        let index = self.followers.services.insert(followed);
-        self.followers.by_key.insert(&self.followers.services[index].key, index);
-        self.lanes.send(owner, request, turn);
+        let index = self.services.insert(followed);
+        self.by_key.insert(&self.services[index].key, index);
+        cx.env.lanes.send(owner, request, turn);
         Ok(index)
     }
 
     /// The time of a service without callers is over, unless one has come.
-    pub(crate) fn follower_due(&mut self, index: u32, tick: Tick, turn: &mut Turn<'_>) {
-        let Some(service) = self.followers.services.get_mut(index) else { return };
+    pub(crate) fn follower_due(
+        &mut self,
+        cx: &mut Context,
+        index: u32,
+        tick: Tick,
+        subscriptions: &Subscriptions<Services>,
+        turn: &mut Turn<'_>,
+    ) {
+        let Some(service) = self.services.get_mut(index) else { return };
         if service.timer != tick {
             return;
         }
@@ -65,11 +78,11 @@ impl HomeState {
         if !service.waiting.is_empty() {
             return;
         }
-        let service = self.followers.services.remove(index).expect("looked at above").key;
-        self.followers.by_key.remove(&service, index);
-        if self.subscriptions.topic(&service).is_none() && self.phase != Phase::Stopping {
-            let owner = self.map.owner(&service);
-            self.lanes.send_or_queue(owner, CoreRequest::Uninterested { service }, turn);
+        let service = self.services.remove(index).expect("looked at above").key;
+        self.by_key.remove(&service, index);
+        if subscriptions.topic(&service).is_none() && cx.env.phase != Phase::Stopping {
+            let owner = cx.env.map.owner(&service);
+            cx.env.lanes.send_or_queue(owner, CoreRequest::Uninterested { service }, turn);
         }
     }
 }

@@ -75,7 +75,7 @@ fn what_is_not_acknowledged_is_repeated_ever_later() {
         assert!(again[0] > last);
         last = again[0];
     }
-    assert_eq!(centre.bench.home.counters.configs.notifications.failed, 3);
+    assert_eq!(centre.bench.home.cx.env.counters.configs.notifications.failed, 3);
     centre.bench.ack(conn, last, true);
     query(&mut centre, conn);
     assert_eq!(ids(&centre.bench.pass(60_000)), NONE);
@@ -100,7 +100,7 @@ fn an_ignored_notification_is_repeated_up_to_the_limit() {
             centre.bench.ack(conn, repeated, true);
         }
         assert_eq!(centre.bench.pass(60_000), []);
-        let counters = centre.bench.home.counters.configs;
+        let counters = centre.bench.home.cx.env.counters.configs;
         assert_eq!((counters.repeated, counters.repeats_exhausted), (4 * round, round));
         centre.listen(conn, "a", "null", "");
     }
@@ -155,8 +155,8 @@ fn who_never_answers_is_given_up() {
     assert_eq!(pushes(&effects).len(), 2);
     let close = Effect::Close { conn, reason: CloseReason::TooSlow };
     assert!(effects.contains(&close), "{effects:?}");
-    assert_eq!(centre.bench.home.counters.configs.given_up, 1);
-    assert_eq!(centre.bench.home.listeners.records.len(), 0);
+    assert_eq!(centre.bench.home.cx.env.counters.configs.given_up, 1);
+    assert_eq!(centre.bench.home.listeners.notifications().records().len(), 0);
 }
 
 /// The client may have queried before the second change.
@@ -213,7 +213,8 @@ fn many_listeners_are_told_over_turns_and_nobody_is_missed() {
         centre.state.settle()
     };
     assert!(changes.is_empty());
-    let key = centre.bench.home.listeners.topics.iter().next().unwrap().1.key.clone();
+    let key =
+        centre.bench.home.listeners.notifications().topics().iter().next().unwrap().1.key.clone();
     let change = crate::durable::state::Change { key, told: true, presence: None };
     centre.bench.turn(|home, _| home.configs_changed(std::slice::from_ref(&change)));
     let mut told = Vec::new();

@@ -30,7 +30,7 @@ fn an_early_change_is_pushed_immediately_and_repeated_only_for_sdks_that_may_los
     for caches_stale_responses in [false, true] {
         let mut bench = Fixture::new(Settings::default());
         let conn = bench.client(1);
-        let quirks = &mut bench.home.table.get_mut(conn).unwrap().quirks;
+        let quirks = &mut bench.home.cx.conns.get_mut(conn).unwrap().quirks;
         quirks.caches_stale_responses = caches_stale_responses;
         bench.subscribe(conn, &service(0), true);
         reply(&bench.subscribed(conn, &service(0), 5));
@@ -72,8 +72,8 @@ fn a_second_subscription_replaces_the_first_and_is_owed_no_push() {
     effects.extend(bench.drain());
     let [Effect::Push { body, .. }] = &effects[..] else { panic!("{effects:?}") };
     assert!(text(body).contains("\"clusters\":\"east\""));
-    assert_eq!(bench.home.filters.len(), 1);
-    assert_eq!(bench.home.subscriptions.records.len(), 1);
+    assert_eq!(bench.home.subscriptions.filters().len(), 1);
+    assert_eq!(bench.home.subscriptions.records().len(), 1);
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn unsubscribing_before_the_answer_counts() {
     let effects = bench.subscribe(conn, &service(0), false);
     assert!(matches!(requests(&effects)[0], CoreRequest::Uninterested { .. }));
     reply(&bench.subscribed(conn, &service(0), 1));
-    assert!(bench.home.subscriptions.records.is_empty());
+    assert!(bench.home.subscriptions.records().is_empty());
 
     // Subscribes again: the first answer activates the subscription, the second contains no newer
     // state.
@@ -143,7 +143,7 @@ fn a_client_that_left_before_the_answer_leaves_nothing() {
     let effects = bench.handle(Message::Disconnected { conn });
     assert!(matches!(requests(&effects)[..], [CoreRequest::Uninterested { .. }]));
     assert_eq!(bench.subscribed(conn, &service(0), 1), []);
-    assert!(bench.home.subscriptions.topics.is_empty());
+    assert!(bench.home.subscriptions.topics().is_empty());
 }
 
 #[test]
@@ -165,13 +165,13 @@ fn another_subscribers_answer_also_brings_news() {
 fn the_number_of_subscriptions_is_bounded() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
-    bench.home.table.get_mut(conn).unwrap().subscriptions.count =
+    bench.home.cx.conns.get_mut(conn).unwrap().subscriptions.count =
         crate::limits::SUBSCRIPTIONS_PER_CONNECTION_MAX;
     let (kind, text, delay) = reply(&bench.subscribe(conn, &service(0), true));
     assert_eq!((kind, delay), ("SubscribeServiceResponse", 1_000));
     assert!(text.contains("\"errorCode\":503"), "{text}");
-    assert_eq!(bench.home.counters.refusals.subscriptions, 1);
-    bench.home.table.get_mut(conn).unwrap().subscriptions.count = 0;
+    assert_eq!(bench.home.cx.env.counters.refusals.subscriptions, 1);
+    bench.home.cx.conns.get_mut(conn).unwrap().subscriptions.count = 0;
 }
 
 fn query(service: &ServiceKey) -> Request<'static> {

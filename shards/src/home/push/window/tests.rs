@@ -75,7 +75,7 @@ fn the_window_adapts_to_a_slow_link_and_repeats_nothing() {
         let (id, conn, _) = link.remove(0);
         bench.ack(conn, id, true);
     }
-    assert_eq!((link.len(), bench.home.counters.pushes.failed), (0, 0));
+    assert_eq!((link.len(), bench.home.cx.env.counters.pushes.failed), (0, 0));
 }
 
 #[test]
@@ -134,7 +134,7 @@ fn listeners_that_never_query_are_charged_only_once() {
         }
         effects = node.bench.pass(100);
     }
-    assert_eq!(node.bench.home.counters.configs.notifications.window_stalls, 3);
+    assert_eq!(node.bench.home.cx.env.counters.configs.notifications.window_stalls, 3);
     assert_eq!(config::pushes(&node.publish("large", "another large content")).len(), 3);
 }
 
@@ -144,8 +144,8 @@ fn a_listener_whose_copy_is_current_releases_its_charge() {
     let notified = config::pushes(&node.publish_with("large", "for other clients", r#""tag":"t""#));
     assert_eq!(notified.len(), 1);
     node.listen(notified[0].0, "large", "null", "outdated");
-    assert!(node.bench.home.listeners.window.has_charges());
+    assert!(node.bench.home.listeners.notifications().window().has_charges());
     node.listen(notified[0].0, "large", "null", "");
     node.bench.drain();
-    assert_eq!(node.bench.home.counters.configs.notifications.sent, 2);
+    assert_eq!(node.bench.home.cx.env.counters.configs.notifications.sent, 2);
 }
