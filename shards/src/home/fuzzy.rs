@@ -36,6 +36,7 @@ use crate::response::naming::{FuzzySync, Refusal, over_limit};
 use crate::settings::Settings;
 use crate::wheel::{NO_TICK, Tick, Timer};
 use ahash::RandomState;
+use std::num::NonZeroU64;
 
 /// A module that has fuzzy watches: naming or config.
 pub trait FuzzyModule {
@@ -293,7 +294,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
             if *left == 0 {
                 break;
             }
-            if delivery.due_ms <= now_ms && delivery.number != 0 {
+            if delivery.due_ms <= now_ms && delivery.number.is_some() {
                 delivery.failed(&pace, now_ms);
             }
             given_up |= delivery.has_no_retries(&pace);
@@ -302,7 +303,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
             }
             *left -= 1;
             requests += 1;
-            delivery.number = requests;
+            delivery.number = NonZeroU64::new(requests);
             delivery.due_ms = now_ms + pace.timeout_ms;
             cx.env.counters.fuzzy_pushes += 1;
             let request_id = id::of_connection(requests);

@@ -10,6 +10,7 @@ use crate::naming::fuzzy::{Name, NameChange, Pattern, Watch};
 use crate::response::naming::{FuzzySync, SyncKind};
 use crate::wheel::{NO_TICK, Tick};
 use std::collections::BTreeSet;
+use std::num::NonZeroU64;
 
 /// Limits and delays of a module's messages, as in Nacos.
 #[derive(Debug, Clone, Copy)]
@@ -67,8 +68,8 @@ pub(super) struct Delivery<N> {
     pub what: Payload<N>,
     /// When to send it. If it was sent: when it counts as failed.
     pub due_ms: u64,
-    /// Number of the request it was sent as; 0 if it is not in flight.
-    pub number: u64,
+    /// Number of the request it was sent as; `None` if it is not in flight.
+    pub number: Option<NonZeroU64>,
     /// Number of failures.
     pub tries: u8,
 }
@@ -91,7 +92,7 @@ pub(super) struct Sync<N> {
 
 impl<N> Delivery<N> {
     fn new(what: Payload<N>, due_ms: u64) -> Self {
-        Self { what, due_ms, number: 0, tries: 0 }
+        Self { what, due_ms, number: None, tries: 0 }
     }
 
     fn is(&self, kind: SyncKind, pattern: &str) -> bool {
@@ -101,7 +102,7 @@ impl<N> Delivery<N> {
     /// Records a negative ack or a timeout, and schedules the retry.
     pub fn failed(&mut self, pace: &Pace, now: u64) {
         self.tries = self.tries.saturating_add(1);
-        self.number = 0;
+        self.number = None;
         self.due_ms = now + pace.step_ms * u64::from(self.tries);
     }
 
@@ -192,7 +193,7 @@ impl<N: Name> Fuzzy<N> {
                     told = true;
                     if *old != change {
                         *old = change;
-                        delivery.number = 0;
+                        delivery.number = None;
                         delivery.tries = 0;
                         delivery.due_ms = now;
                     }
@@ -233,7 +234,7 @@ impl<N: Name> Fuzzy<N> {
                 && let Some(truth) = truth(name)
             {
                 *change = truth;
-                (delivery.number, delivery.tries, delivery.due_ms) = (0, 0, now);
+                (delivery.number, delivery.tries, delivery.due_ms) = (None, 0, now);
             }
         }
     }
@@ -241,8 +242,8 @@ impl<N: Name> Fuzzy<N> {
     /// Handles an ack. After the last batch of an initial synchronisation the final message
     /// follows.
     pub(super) fn acknowledged(&mut self, number: u64, accepted: bool, pace: &Pace, now: u64) {
-        let found = self.deliveries.iter().position(|delivery| delivery.number == number);
-        let Some(at) = found.filter(|_| number != 0) else { return };
+        let is_acknowledged = |it: &Delivery<N>| it.number.is_some_and(|sent| sent.get() == number);
+        let Some(at) = self.deliveries.iter().position(is_acknowledged) else { return };
         if !accepted {
             let delivery = &mut self.deliveries[at];
             delivery.failed(pace, now);
