@@ -9,6 +9,8 @@ pub mod clients;
 mod signs;
 
 use crate::home::HomeState;
+use crate::home::config::ConfigListeners;
+use crate::home::conns::Connections;
 use crate::home::conns::connection::Connection;
 use crate::home::fuzzy::{Configs, Services};
 use crate::home::push::module::PushModule;
@@ -27,7 +29,7 @@ use crate::naming::services::{Counts, Service};
 use crate::owner::OwnerState;
 use crate::time::{Now, expand_deadline};
 
-impl HomeState {
+impl Connections {
     pub(crate) fn look_at_clients(
         &self,
         lived_ms: u64,
@@ -35,11 +37,11 @@ impl HomeState {
         wanted: &Wanted,
     ) -> InspectionReply {
         let mut rows = Vec::new();
-        let end = self.cx.conns.table().slots();
+        let end = self.table().slots();
         let last = from.saturating_add(INSPECTION_VISITS_MAX as u32).min(end);
         let mut slot = from;
         while slot < last && rows.len() < wanted.rows() {
-            let connection = self.cx.conns.at(slot);
+            let connection = self.at(slot);
             if let Some(connection) = connection.filter(|of| of.congested || !wanted.congested) {
                 let row = self.client_row(connection, lived_ms);
                 rows.extend(is_wanted(&row, wanted).then_some(row));
@@ -50,7 +52,7 @@ impl HomeState {
     }
 
     fn client_row(&self, connection: &Connection, lived_ms: u64) -> ClientRow {
-        let profile = self.cx.conns.profile_of(connection);
+        let profile = self.profile_of(connection);
         let text = |part: fn(&Profile) -> &Box<str>| {
             profile.map(|profile| part(profile).clone()).unwrap_or_default()
         };
@@ -70,24 +72,46 @@ impl HomeState {
         }
     }
 
+    fn told_of(&self, connection: &Connection, slot: u32, pushes: &PushTraces) -> SubscriberTrace {
+        let profile = self.profile_of(connection);
+        SubscriberTrace {
+            id: connection.id(),
+            ip: connection.client_ip_text(),
+            app: profile.map(|profile| profile.app.clone()).unwrap_or_default(),
+            revision: 0,
+            has: None,
+            served: None,
+            stage: Stage::Asked,
+            held: false,
+            congested: connection.congested,
+            pushes: pushes.of_one(slot, connection.id_ms),
+        }
+    }
+}
+
+impl Subscriptions<Services> {
     pub(crate) fn count_subscribers(&self, services: &[ServiceKey]) -> InspectionReply {
         let count = |key| {
-            let service = self.subscriptions.topic(key)?;
-            Some(self.subscriptions.topics()[service].subscribers.len() as u32)
+            let service = self.topic(key)?;
+            Some(self.topics()[service].subscribers.len() as u32)
         };
         InspectionReply::Numbers(services.iter().map(|key| count(key).unwrap_or(0)).collect())
     }
+}
 
+impl ConfigListeners {
     pub(crate) fn count_listeners(&self, configs: &[ConfigKey]) -> InspectionReply {
         let count = |key| {
-            let config = self.listeners.notifications().topic(key);
-            let listeners = config
-                .map(|config| self.listeners.notifications().topics()[config].subscribers.len());
-            (listeners.unwrap_or(0) + self.listeners.polls().count_of(key)) as u32
+            let config = self.notifications().topic(key);
+            let listeners =
+                config.map(|config| self.notifications().topics()[config].subscribers.len());
+            (listeners.unwrap_or(0) + self.polls().count_of(key)) as u32
         };
         InspectionReply::Numbers(configs.iter().map(count).collect())
     }
+}
 
+impl HomeState {
     /// The subscribers of a topic with their recent pushes, starting at this position.
     pub(crate) fn look_at_told(&self, clock: Clock, topic: &Topic, from: u32) -> InspectionReply {
         let hash = match topic {
@@ -176,26 +200,10 @@ impl HomeState {
             subscription::Stage::Delayed => Stage::Repeats { at_ms: due_ms },
             subscription::Stage::Withheld => Stage::Withheld,
         };
-        let mut told = self.told_of(connection, record.conn, pushes);
+        let mut told = self.cx.conns.told_of(connection, record.conn, pushes);
         (told.stage, told.held) = (stage, record.held);
         told.revision = if M::HAS_REVISIONS { record.revision } else { 0 };
         Some(told)
-    }
-
-    fn told_of(&self, connection: &Connection, slot: u32, pushes: &PushTraces) -> SubscriberTrace {
-        let profile = self.cx.conns.profile_of(connection);
-        SubscriberTrace {
-            id: connection.id(),
-            ip: connection.client_ip_text(),
-            app: profile.map(|profile| profile.app.clone()).unwrap_or_default(),
-            revision: 0,
-            has: None,
-            served: None,
-            stage: Stage::Asked,
-            held: false,
-            congested: connection.congested,
-            pushes: pushes.of_one(slot, connection.id_ms),
-        }
     }
 }
 

@@ -469,21 +469,27 @@ fn look_at(
         Inspection::Service { service } => owner.look_at_service(service),
         Inspection::Services { from, wanted } => owner.look_at_services(*from, wanted),
         Inspection::Targets { from, of } => owner.look_at_targets(*from, of),
-        Inspection::Clients { from, wanted } => home.look_at_clients(lived_ms, *from, wanted),
-        Inspection::Subscribers { services } => home.count_subscribers(services),
-        Inspection::Listeners { configs } => home.count_listeners(configs),
+        Inspection::Clients { from, wanted } => {
+            home.cx.conns.look_at_clients(lived_ms, *from, wanted)
+        }
+        Inspection::Subscribers { services } => home.subscriptions.count_subscribers(services),
+        Inspection::Listeners { configs } => home.listeners.count_listeners(configs),
         Inspection::SubscriberTrace { topic, from } => home.look_at_told(clock, topic, *from),
         Inspection::PollReceipts { config } => home.look_at_poll_receipts(config, lived_ms),
         Inspection::Connections { id, from } => {
-            home.look_at_connections(clock, id.as_deref(), *from)
+            home.cx.conns.look_at_connections(clock, id.as_deref(), *from)
         }
         Inspection::Signs { service, places, from } => {
             owner.look_at_signs(clock, service, places, *from)
         }
-        Inspection::Ids { conns } => home.look_at_ids(clock, conns),
-        Inspection::Published { conn, from } => home.look_at_published(*conn, *from),
-        Inspection::Subscribed { conn, from } => home.look_at_subscribed(*conn, *from),
-        Inspection::Listened { conn, from } => home.look_at_listened(*conn, *from),
+        Inspection::Ids { conns } => home.cx.conns.look_at_ids(clock, conns),
+        Inspection::Published { conn, from } => home.cx.conns.look_at_published(*conn, *from),
+        Inspection::Subscribed { conn, from } => {
+            home.subscriptions.look_at_subscribed(&home.cx.conns, *conn, *from)
+        }
+        Inspection::Listened { conn, from } => {
+            home.listeners.notifications().look_at_listened(&home.cx.conns, *conn, *from)
+        }
         Inspection::Publications { conn, services, at } => {
             owner.look_at_publications(*conn, services, *at)
         }

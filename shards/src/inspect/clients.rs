@@ -7,7 +7,10 @@
 
 use crate::containers::slab::END;
 use crate::home::HomeState;
+use crate::home::conns::Connections;
 use crate::home::conns::connection::{Connection, Stage};
+use crate::home::fuzzy::{Configs, Services};
+use crate::home::push::Subscriptions;
 use crate::inspect::Clock;
 use crate::key::{ClientKey, ConnKey, ServiceKey};
 use crate::limits::{INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX, LOOK_FINDS_MAX};
@@ -23,7 +26,7 @@ use crate::owner::beat::HeartbeatTable;
 /// Shown as application of clients that sent none.
 const NO_APP: &str = "unknown";
 
-impl HomeState {
+impl Connections {
     /// Connections, starting at a slot, or the one with this id.
     pub(crate) fn look_at_connections(
         &self,
@@ -41,11 +44,11 @@ impl HomeState {
             },
             None => (None, INSPECTION_VISITS_MAX),
         };
-        let end = self.cx.conns.table().slots();
+        let end = self.table().slots();
         let last = from.saturating_add(visits as u32).min(end);
         let (mut rows, mut slot) = (Vec::new(), from);
         while slot < last && rows.len() < INSPECTION_ROWS_MAX {
-            let connection = self.cx.conns.at(slot).filter(|connection| {
+            let connection = self.at(slot).filter(|connection| {
                 connection.stage == Stage::Registered
                     && id_ms.is_none_or(|id_ms| connection.id_ms == id_ms)
                     && id.is_none_or(|id| connection.id() == id)
@@ -67,9 +70,9 @@ impl HomeState {
         slot: u32,
         connection: &Connection,
     ) -> Option<ConnectionRow> {
-        let profile = self.cx.conns.profile_of(connection)?;
+        let profile = self.profile_of(connection)?;
         Some(ConnectionRow {
-            conn: self.cx.conns.table().key_of(slot, connection),
+            conn: self.table().key_of(slot, connection),
             id: connection.id(),
             client_ip: connection.client_ip_text(),
             remote_ip: connection.peer_ip().to_string(),
@@ -89,7 +92,7 @@ impl HomeState {
 
     pub(crate) fn look_at_ids(&self, clock: Clock, conns: &[ConnKey]) -> InspectionReply {
         let of = |conn: &ConnKey| {
-            let connection = self.cx.conns.get(*conn);
+            let connection = self.get(*conn);
             let row = |it: &Connection| (it.id(), clock.unix_at(it.last_active_ms));
             connection.map(row).unwrap_or_default()
         };
@@ -97,7 +100,7 @@ impl HomeState {
     }
 
     pub(crate) fn look_at_published(&self, conn: ConnKey, from: u32) -> InspectionReply {
-        let links = self.cx.conns.get(conn).and_then(|connection| connection.links.as_deref());
+        let links = self.get(conn).and_then(|connection| connection.links.as_deref());
         let Some(links) = links else {
             return InspectionReply::Published { services: Vec::new(), next: None };
         };
@@ -106,11 +109,17 @@ impl HomeState {
         let next = (end < links.published.len() && !services.is_empty()).then_some(end as u32);
         InspectionReply::Published { services, next }
     }
+}
 
-    pub(crate) fn look_at_subscribed(&self, conn: ConnKey, from: Option<u32>) -> InspectionReply {
+impl Subscriptions<Services> {
+    pub(crate) fn look_at_subscribed(
+        &self,
+        conns: &Connections,
+        conn: ConnKey,
+        from: Option<u32>,
+    ) -> InspectionReply {
         let mut rows = Vec::new();
-        let first =
-            self.cx.conns.get(conn).map_or(END, |connection| connection.subscriptions.first);
+        let first = conns.get(conn).map_or(END, |connection| connection.subscriptions.first);
         let mut index = from.unwrap_or(first);
         while index != END {
             if rows.len() >= INSPECTION_ROWS_MAX {
@@ -119,41 +128,22 @@ impl HomeState {
             }
             // The subscription may have ended since the last query, and another client may use its
             // record.
-            let record = self.subscriptions.records().get(index);
+            let record = self.records().get(index);
             let Some(record) = record.filter(|record| record.conn == conn.slot) else { break };
-            rows.extend(self.follower_row(index));
+            rows.extend(self.follower_row(conns, index));
             index = record.next;
         }
         InspectionReply::Followers { rows, next: None }
     }
 
-    pub(crate) fn look_at_listened(&self, conn: ConnKey, from: Option<u32>) -> InspectionReply {
-        let mut rows = Vec::new();
-        let links = self.cx.conns.get(conn).and_then(|connection| connection.links.as_deref());
-        let mut index = from.unwrap_or(links.map_or(END, |links| links.listeners.first));
-        while index != END && rows.len() < INSPECTION_ROWS_MAX {
-            // As for subscriptions: the record may be another client's by now.
-            let record = self.listeners.notifications().records().get(index);
-            let Some(record) = record.filter(|record| record.conn == conn.slot) else {
-                return InspectionReply::Listened { rows, next: None };
-            };
-            rows.push((
-                self.listeners.notifications().topic_of(index).key.clone(),
-                record.client.md5,
-            ));
-            index = record.next;
-        }
-        InspectionReply::Listened { rows, next: (index != END).then_some(index) }
-    }
-
-    fn follower_row(&self, index: u32) -> Option<FollowerRow> {
-        let record = self.subscriptions.records().get(index)?;
-        let connection = self.cx.conns.at(record.conn)?;
-        let profile = self.cx.conns.profile_of(connection)?;
-        let filter = self.subscriptions.filters().get(record.client);
+    fn follower_row(&self, conns: &Connections, index: u32) -> Option<FollowerRow> {
+        let record = self.records().get(index)?;
+        let connection = conns.at(record.conn)?;
+        let profile = conns.profile_of(connection)?;
+        let filter = self.filters().get(record.client);
         let app = if &*profile.app == "-" { NO_APP.into() } else { profile.app.clone() };
         Some(FollowerRow {
-            service: self.subscriptions.topics().get(record.topic)?.key.clone(),
+            service: self.topics().get(record.topic)?.key.clone(),
             id: connection.id(),
             ip: connection.client_ip_text(),
             port: 0,
@@ -165,18 +155,39 @@ impl HomeState {
 
     /// The subscribers of the service with this number, if it matches.
     fn followers_of(&self, which: &FollowerFilter, number: u32) -> Option<&[u32]> {
-        let service = self.subscriptions.topics().get(number)?;
+        let service = self.topics().get(number)?;
         which.is_it(&service.key).then_some(&service.subscribers[..])
     }
 
     /// The range of service numbers to visit.
     fn followed_range(&self, which: &FollowerFilter) -> (u32, u32) {
         match which {
-            FollowerFilter::One(key) => {
-                self.subscriptions.topic(key).map_or((0, 0), |at| (at, at + 1))
-            }
-            FollowerFilter::Like { .. } => (0, self.subscriptions.topics().end()),
+            FollowerFilter::One(key) => self.topic(key).map_or((0, 0), |at| (at, at + 1)),
+            FollowerFilter::Like { .. } => (0, self.topics().end()),
         }
+    }
+}
+
+impl Subscriptions<Configs> {
+    pub(crate) fn look_at_listened(
+        &self,
+        conns: &Connections,
+        conn: ConnKey,
+        from: Option<u32>,
+    ) -> InspectionReply {
+        let mut rows = Vec::new();
+        let links = conns.get(conn).and_then(|connection| connection.links.as_deref());
+        let mut index = from.unwrap_or(links.map_or(END, |links| links.listeners.first));
+        while index != END && rows.len() < INSPECTION_ROWS_MAX {
+            // As for subscriptions: the record may be another client's by now.
+            let record = self.records().get(index);
+            let Some(record) = record.filter(|record| record.conn == conn.slot) else {
+                return InspectionReply::Listened { rows, next: None };
+            };
+            rows.push((self.topic_of(index).key.clone(), record.client.md5));
+            index = record.next;
+        }
+        InspectionReply::Listened { rows, next: (index != END).then_some(index) }
     }
 }
 
@@ -378,9 +389,11 @@ pub(crate) fn followers(
     let mut taken =
         RowPage { rows: Vec::new(), rows_max: rows_max.min(INSPECTION_ROWS_MAX), visits: 0 };
     if at.part == 0 {
-        let range = home.followed_range(which);
-        let lists = |slot| home.followers_of(which, slot);
-        if !taken.take(&mut at, range, lists, |index| home.follower_row(index)) {
+        let range = home.subscriptions.followed_range(which);
+        let lists = |slot| home.subscriptions.followers_of(which, slot);
+        if !taken.take(&mut at, range, lists, |index| {
+            home.subscriptions.follower_row(&home.cx.conns, index)
+        }) {
             return InspectionReply::Followers { rows: taken.rows, next: Some(at) };
         }
         at.next_part();
@@ -438,8 +451,8 @@ pub(crate) fn count(
 ) -> InspectionReply {
     let (mut count, mut visits) = (0, INSPECTION_VISITS_MAX);
     if at.part == 0 {
-        let range = home.followed_range(which);
-        let lists = |slot| home.followers_of(which, slot);
+        let range = home.subscriptions.followed_range(which);
+        let lists = |slot| home.subscriptions.followers_of(which, slot);
         if !add_up(&mut count, &mut visits, &mut at, range, lists) {
             return InspectionReply::Count { count, next: Some(at) };
         }

@@ -136,7 +136,7 @@ fn listeners_and_what_they_said_they_have() {
     let one = &seen.subscribers[0];
     assert_eq!((one.has, one.stage), (md5, Stage::Settled));
     assert_eq!((one.pushes[0].outcome, one.pushes[0].after_ms), (Outcome::Acknowledged, 7));
-    assert_eq!(bench.home.count_listeners(&[key]), InspectionReply::Numbers(vec![1]));
+    assert_eq!(bench.home.listeners.count_listeners(&[key]), InspectionReply::Numbers(vec![1]));
 }
 
 #[test]
@@ -154,7 +154,7 @@ fn clients_are_listed_in_bounded_steps() {
     let mut from = Some(0);
     let mut steps = 0;
     while let Some(slot) = from {
-        let seen = bench.home.look_at_clients(bench.now_ms, slot, &wanted);
+        let seen = bench.home.cx.conns.look_at_clients(bench.now_ms, slot, &wanted);
         let InspectionReply::Clients { rows, next } = seen else { panic!() };
         assert!(rows.len() <= INSPECTION_ROWS_MAX);
         all.extend(rows);
@@ -165,22 +165,22 @@ fn clients_are_listed_in_bounded_steps() {
     assert_eq!(&*all[0].ip, "192.0.2.2");
     // A connection without a setup.
     bench.connect(10_000);
-    let stranger = bench.home.look_at_clients(bench.now_ms, 10_000, &wanted);
+    let stranger = bench.home.cx.conns.look_at_clients(bench.now_ms, 10_000, &wanted);
     let InspectionReply::Clients { rows, .. } = stranger else { panic!() };
     assert_eq!((rows.len(), &*rows[0].version, rows[0].module), (1, "", ""));
     let nobody = Wanted { text: "no such".to_owned(), ..wanted.clone() };
-    let seen = bench.home.look_at_clients(bench.now_ms, 0, &nobody);
+    let seen = bench.home.cx.conns.look_at_clients(bench.now_ms, 0, &nobody);
     assert!(matches!(seen, InspectionReply::Clients { rows, .. } if rows.is_empty()));
     // Those that read nothing are found alone.
     let stuck = Wanted { congested: true, ..wanted };
     let conn = bench.client(20_000);
     bench.handle(Message::Congested { conn, congested: true });
     for (slot, found) in [(20_000, 1), (0, 0)] {
-        let seen = bench.home.look_at_clients(bench.now_ms, slot, &stuck);
+        let seen = bench.home.cx.conns.look_at_clients(bench.now_ms, slot, &stuck);
         assert!(matches!(seen, InspectionReply::Clients { rows, .. } if rows.len() == found));
     }
     assert_eq!(
-        bench.home.count_subscribers(&[key, service("t")]),
+        bench.home.subscriptions.count_subscribers(&[key, service("t")]),
         InspectionReply::Numbers(vec![2, 0])
     );
 }
@@ -410,7 +410,7 @@ fn one_connection_is_found_by_its_whole_id() {
     let clock = Clock { now, lived_ms: bench.now_ms };
     let id = bench.home.cx.conns.get(conn).expect("it is there").id();
     let InspectionReply::Connections { rows, next: None } =
-        bench.home.look_at_connections(clock, Some(&id), 0)
+        bench.home.cx.conns.look_at_connections(clock, Some(&id), 0)
     else {
         panic!()
     };
@@ -418,22 +418,26 @@ fn one_connection_is_found_by_its_whole_id() {
     let active_ms = rows[0].active_ms;
     assert_eq!(active_ms, 1_700_000_000_000);
     for nobody in ["", "x", "42", &id[..id.len() - 1], "43_192.0.2.2_5000"] {
-        let seen = bench.home.look_at_connections(clock, Some(nobody), 0);
+        let seen = bench.home.cx.conns.look_at_connections(clock, Some(nobody), 0);
         assert!(
             matches!(seen, InspectionReply::Connections { rows, .. } if rows.is_empty()),
             "{nobody}"
         );
     }
-    let InspectionReply::Followers { rows, next: None } = bench.home.look_at_subscribed(conn, None)
+    let InspectionReply::Followers { rows, next: None } =
+        bench.home.subscriptions.look_at_subscribed(&bench.home.cx.conns, conn, None)
     else {
         panic!()
     };
     assert_eq!((rows.len(), &rows[0].service), (1, &key));
-    assert_eq!(bench.home.look_at_ids(clock, &[conn]), InspectionReply::Ids(vec![(id, active_ms)]));
+    assert_eq!(
+        bench.home.cx.conns.look_at_ids(clock, &[conn]),
+        InspectionReply::Ids(vec![(id, active_ms)])
+    );
     // The slot may be reused; the old key must not find the new connection.
     bench.handle(Message::Disconnected { conn });
     assert_eq!(
-        bench.home.look_at_ids(clock, &[conn]),
+        bench.home.cx.conns.look_at_ids(clock, &[conn]),
         InspectionReply::Ids(vec![Default::default()])
     );
 }
