@@ -30,6 +30,7 @@ impl HomeState {
         call: Call,
         turn: &mut Turn<'_>,
     ) -> Result<(), Refused> {
+        let env = &mut self.cx.env;
         match call {
             Call::Publish { request, by } => self.publish_for(ticket, &request, None, &by, turn),
             Call::Batch { batch, by } => self.batch_for(ticket, &batch, &by, turn),
@@ -38,33 +39,28 @@ impl HomeState {
             }
             Call::RemoveGray { request, by } => {
                 let asker = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
-                let command =
-                    validate::config::remove_gray(&request, &self.cx.env.settings.config, asker)?;
-                self.cx.env.counters.configs.removes += 1;
+                let command = validate::config::remove_gray(&request, &env.settings.config, asker)?;
+                env.counters.configs.removes += 1;
                 self.propose_for(by.purpose, ticket, command, turn)
             }
             Call::Remove { request, by } => {
                 let asker = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
-                let command =
-                    validate::config::remove(&request, &self.cx.env.settings.config, asker)?;
-                self.cx.env.counters.configs.removes += 1;
+                let command = validate::config::remove(&request, &env.settings.config, asker)?;
+                env.counters.configs.removes += 1;
                 self.propose_for(by.purpose, ticket, command, turn)
             }
             Call::RegistryPublish { request, by } => {
                 let asker = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
-                let (tables, rules) = (&self.cx.env.config_tables, &self.cx.env.settings.config);
+                let (tables, rules) = (&env.config_tables, &env.settings.config);
                 let command = validate::config::registry_publish(&request, tables, rules, asker)?;
-                self.cx.env.counters.configs.publishes += 1;
+                env.counters.configs.publishes += 1;
                 self.propose_for(by.purpose, ticket, command, turn)
             }
             Call::RegistryRemove { request, by } => {
                 let asker = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
-                let command = validate::config::registry_remove(
-                    &request,
-                    &self.cx.env.settings.config,
-                    asker,
-                )?;
-                self.cx.env.counters.configs.removes += 1;
+                let command =
+                    validate::config::registry_remove(&request, &env.settings.config, asker)?;
+                env.counters.configs.removes += 1;
                 self.propose_for(by.purpose, ticket, command, turn)
             }
             Call::Namespace { id, name, description, exists } => {
@@ -86,11 +82,11 @@ impl HomeState {
                 Ok(())
             }
             Call::Listeners { core, of, from } => {
-                let waiter = Waiter::of_ticket(self.cx.conns.table().home(), ticket);
+                let waiter = Waiter::of_ticket(env.home, ticket);
                 self.ask_core(core, CoreRequest::Listeners { waiter, of: Box::new(of), from }, turn)
             }
             Call::QueryClients { core, query } => {
-                let waiter = Waiter::of_ticket(self.cx.conns.table().home(), ticket);
+                let waiter = Waiter::of_ticket(env.home, ticket);
                 let request = CoreRequest::QueryClients { waiter, query: Box::new(query) };
                 self.ask_core(core, request, turn)
             }
