@@ -8,13 +8,14 @@
 pub mod clients;
 mod signs;
 
-use crate::containers::slab::END;
 use crate::home::HomeState;
+use crate::home::config::ConfigListeners;
+use crate::home::conns::Connections;
 use crate::home::conns::connection::Connection;
-use crate::home::push::fuzzy::{Configs, Services};
+use crate::home::fuzzy::{Configs, Services};
 use crate::home::push::module::PushModule;
-use crate::home::push::subscription;
 use crate::home::push::trace::{Event, TraceEvent};
+use crate::home::push::{Subscriptions, subscription};
 use crate::key::{ConfigKey, ServiceKey};
 use crate::limits::{INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX, PUSHES_SHOWN_MAX};
 use crate::message::call::Case;
@@ -28,7 +29,7 @@ use crate::naming::services::{Counts, Service};
 use crate::owner::OwnerState;
 use crate::time::{Now, expand_deadline};
 
-impl HomeState {
+impl Connections {
     pub(crate) fn look_at_clients(
         &self,
         lived_ms: u64,
@@ -36,11 +37,11 @@ impl HomeState {
         wanted: &Wanted,
     ) -> InspectionReply {
         let mut rows = Vec::new();
-        let end = self.table.slots();
+        let end = self.table().slots();
         let last = from.saturating_add(INSPECTION_VISITS_MAX as u32).min(end);
         let mut slot = from;
         while slot < last && rows.len() < wanted.rows() {
-            let connection = self.table.at(slot);
+            let connection = self.at(slot);
             if let Some(connection) = connection.filter(|of| of.congested || !wanted.congested) {
                 let row = self.client_row(connection, lived_ms);
                 rows.extend(is_wanted(&row, wanted).then_some(row));
@@ -71,114 +72,6 @@ impl HomeState {
         }
     }
 
-    /// The client's setup, if it has sent one.
-    pub(crate) fn profile_of(&self, connection: &Connection) -> Option<&Profile> {
-        (connection.profile != END).then(|| self.profiles.get(connection.profile))
-    }
-
-    pub(crate) fn count_subscribers(&self, services: &[ServiceKey]) -> InspectionReply {
-        let count = |key| {
-            let service = self.subscriptions.topic(key)?;
-            Some(self.subscriptions.topics[service].subscribers.len() as u32)
-        };
-        InspectionReply::Numbers(services.iter().map(|key| count(key).unwrap_or(0)).collect())
-    }
-
-    pub(crate) fn count_listeners(&self, configs: &[ConfigKey]) -> InspectionReply {
-        let count = |key| {
-            let config = self.listeners.topic(key);
-            let listeners = config.map(|config| self.listeners.topics[config].subscribers.len());
-            (listeners.unwrap_or(0) + self.polls.count_of(key)) as u32
-        };
-        InspectionReply::Numbers(configs.iter().map(count).collect())
-    }
-
-    /// The subscribers of a topic with their recent pushes, starting at this position.
-    pub(crate) fn look_at_told(&self, clock: Clock, topic: &Topic, from: u32) -> InspectionReply {
-        let hash = match topic {
-            Topic::Service(key) => self.hasher.hash_one(key),
-            Topic::Config(key) => self.hasher.hash_one(key),
-        };
-        let pushes = PushTraces::of(self.trace.events(hash));
-        let mut told =
-            TopicTrace { overwritten: self.trace.overwritten(hash), ..TopicTrace::default() };
-        let everybody: &[u32] = match topic {
-            Topic::Service(key) => match self.subscriptions.topic(key) {
-                Some(service) => {
-                    let service = &self.subscriptions.topics[service];
-                    told.revision = service.revision;
-                    &service.subscribers
-                }
-                None => &[],
-            },
-            Topic::Config(key) => match self.listeners.topic(key) {
-                Some(config) => &self.listeners.topics[config].subscribers,
-                None => &[],
-            },
-        };
-        let start = (from as usize).min(everybody.len());
-        let end = (start + INSPECTION_ROWS_MAX).min(everybody.len());
-        for index in &everybody[start..end] {
-            told.subscribers.extend(match topic {
-                Topic::Service(_) => self.subscriber::<Services>(*index, clock, &pushes),
-                Topic::Config(key) => self.listener(key, *index, clock, &pushes),
-            });
-        }
-        told.next = (end < everybody.len()).then_some(end as u32);
-        if from == 0 {
-            if let Topic::Config(key) = topic {
-                told.polls = self.polls.count_of(key);
-            }
-            told.gone = pushes.gone(|slot, id_ms| {
-                self.table.at(slot).is_some_and(|connection| connection.id_ms == id_ms)
-            });
-        }
-        InspectionReply::SubscriberTrace(Box::new(told))
-    }
-
-    pub(crate) fn look_at_poll_receipts(&self, key: &ConfigKey, lived_ms: u64) -> InspectionReply {
-        InspectionReply::PollReceipts(self.polls.receipts_of(key, &self.config_tables, lived_ms))
-    }
-
-    fn listener(
-        &self,
-        key: &ConfigKey,
-        index: u32,
-        clock: Clock,
-        pushes: &PushTraces,
-    ) -> Option<SubscriberTrace> {
-        let record = &self.listeners.records[index];
-        let client = self.listener_labels(self.table.at(record.conn)?);
-        let entry = self.config_tables.get(key.name());
-        let served = entry.and_then(|entry| Some(entry.seen_by(client.labels())?.md5));
-        let trace = self.subscriber::<Configs>(index, clock, pushes)?;
-        Some(SubscriberTrace { has: record.client.md5, served, ..trace })
-    }
-
-    fn subscriber<M: PushModule>(
-        &self,
-        index: u32,
-        clock: Clock,
-        pushes: &PushTraces,
-    ) -> Option<SubscriberTrace> {
-        let record = &M::subscriptions(self).records[index];
-        let connection = self.table.at(record.conn)?;
-        let due_ms = clock.unix_of(record.deadline);
-        let stage = match record.stage {
-            subscription::Stage::Asked => Stage::Asked,
-            subscription::Stage::Idle if record.number == 0 => Stage::Answered,
-            subscription::Stage::Idle => Stage::Settled,
-            // While a newer state is held back, this is the time until which it waits.
-            subscription::Stage::InFlight => Stage::Waiting { until_ms: due_ms },
-            subscription::Stage::Delayed => Stage::Repeats { at_ms: due_ms },
-            subscription::Stage::Withheld => Stage::Withheld,
-        };
-        let mut told = self.told_of(connection, record.conn, pushes);
-        (told.stage, told.held) = (stage, record.held);
-        told.revision = if M::HAS_REVISIONS { record.revision } else { 0 };
-        Some(told)
-    }
-
     fn told_of(&self, connection: &Connection, slot: u32, pushes: &PushTraces) -> SubscriberTrace {
         let profile = self.profile_of(connection);
         SubscriberTrace {
@@ -193,6 +86,124 @@ impl HomeState {
             congested: connection.congested,
             pushes: pushes.of_one(slot, connection.id_ms),
         }
+    }
+}
+
+impl Subscriptions<Services> {
+    pub(crate) fn count_subscribers(&self, services: &[ServiceKey]) -> InspectionReply {
+        let count = |key| {
+            let service = self.topic(key)?;
+            Some(self.topics()[service].subscribers.len() as u32)
+        };
+        InspectionReply::Numbers(services.iter().map(|key| count(key).unwrap_or(0)).collect())
+    }
+}
+
+impl ConfigListeners {
+    pub(crate) fn count_listeners(&self, configs: &[ConfigKey]) -> InspectionReply {
+        let count = |key| {
+            let config = self.notifications().topic(key);
+            let listeners =
+                config.map(|config| self.notifications().topics()[config].subscribers.len());
+            (listeners.unwrap_or(0) + self.polls().count_of(key)) as u32
+        };
+        InspectionReply::Numbers(configs.iter().map(count).collect())
+    }
+}
+
+impl HomeState {
+    /// The subscribers of a topic with their recent pushes, starting at this position.
+    pub(crate) fn look_at_told(&self, clock: Clock, topic: &Topic, from: u32) -> InspectionReply {
+        let hash = match topic {
+            Topic::Service(key) => self.hasher.hash_one(key),
+            Topic::Config(key) => self.hasher.hash_one(key),
+        };
+        let pushes = PushTraces::of(self.cx.trace.events(hash));
+        let mut told =
+            TopicTrace { overwritten: self.cx.trace.overwritten(hash), ..TopicTrace::default() };
+        let everybody: &[u32] = match topic {
+            Topic::Service(key) => match self.subscriptions.topic(key) {
+                Some(service) => {
+                    let service = &self.subscriptions.topics()[service];
+                    told.revision = service.revision;
+                    &service.subscribers
+                }
+                None => &[],
+            },
+            Topic::Config(key) => match self.listeners.notifications().topic(key) {
+                Some(config) => &self.listeners.notifications().topics()[config].subscribers,
+                None => &[],
+            },
+        };
+        let start = (from as usize).min(everybody.len());
+        let end = (start + INSPECTION_ROWS_MAX).min(everybody.len());
+        for index in &everybody[start..end] {
+            told.subscribers.extend(match topic {
+                Topic::Service(_) => {
+                    self.subscriber::<Services>(&self.subscriptions, *index, clock, &pushes)
+                }
+                Topic::Config(key) => self.listener(key, *index, clock, &pushes),
+            });
+        }
+        told.next = (end < everybody.len()).then_some(end as u32);
+        if from == 0 {
+            if let Topic::Config(key) = topic {
+                told.polls = self.listeners.polls().count_of(key);
+            }
+            told.gone = pushes.gone(|slot, id_ms| {
+                self.cx.conns.at(slot).is_some_and(|connection| connection.id_ms == id_ms)
+            });
+        }
+        InspectionReply::SubscriberTrace(Box::new(told))
+    }
+
+    pub(crate) fn look_at_poll_receipts(&self, key: &ConfigKey, lived_ms: u64) -> InspectionReply {
+        InspectionReply::PollReceipts(self.listeners.polls().receipts_of(
+            key,
+            &self.cx.env.config_tables,
+            lived_ms,
+        ))
+    }
+
+    fn listener(
+        &self,
+        key: &ConfigKey,
+        index: u32,
+        clock: Clock,
+        pushes: &PushTraces,
+    ) -> Option<SubscriberTrace> {
+        let record = &self.listeners.notifications().records()[index];
+        let client = self.cx.conns.listener_labels(self.cx.conns.at(record.conn)?);
+        let entry = self.cx.env.config_tables.get(key.name());
+        let served = entry.and_then(|entry| Some(entry.seen_by(client.labels())?.md5));
+        let trace =
+            self.subscriber::<Configs>(self.listeners.notifications(), index, clock, pushes)?;
+        Some(SubscriberTrace { has: record.client.md5, served, ..trace })
+    }
+
+    fn subscriber<M: PushModule>(
+        &self,
+        subscriptions: &Subscriptions<M>,
+        index: u32,
+        clock: Clock,
+        pushes: &PushTraces,
+    ) -> Option<SubscriberTrace> {
+        let record = &subscriptions.records()[index];
+        let connection = self.cx.conns.at(record.conn)?;
+        let due_ms = clock.unix_of(record.deadline);
+        let stage = match record.stage {
+            subscription::Stage::Asked => Stage::Asked,
+            subscription::Stage::Idle if record.number == 0 => Stage::Answered,
+            subscription::Stage::Idle => Stage::Settled,
+            // While a newer state is held back, this is the time until which it waits.
+            subscription::Stage::InFlight => Stage::Waiting { until_ms: due_ms },
+            subscription::Stage::Delayed => Stage::Repeats { at_ms: due_ms },
+            subscription::Stage::Withheld => Stage::Withheld,
+        };
+        let mut told = self.cx.conns.told_of(connection, record.conn, pushes);
+        (told.stage, told.held) = (stage, record.held);
+        told.revision = if M::HAS_REVISIONS { record.revision } else { 0 };
+        Some(told)
     }
 }
 

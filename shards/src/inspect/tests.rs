@@ -1,7 +1,7 @@
 use super::*;
 use crate::config::md5::Md5;
-use crate::home::config::notify::Listener;
 use crate::home::fixture::Fixture;
+use crate::home::push::notify::Listener;
 use crate::key::{ConfigName, ConnKey, Core, Map};
 use crate::limits::{INSPECTION_ROWS_MAX, TRACE_RING_EVENTS};
 use crate::message::Message;
@@ -124,19 +124,19 @@ fn listeners_and_what_they_said_they_have() {
     let topic = Topic::Config(key.clone());
     let conn = bench.client(1);
     let md5 = Some(Md5::of("x"));
-    bench.home.listen(conn, &key, Listener::new(md5, false), true);
+    bench.home.listeners.listen(&mut bench.home.cx, conn, &key, Listener::new(md5, false), true);
     let change = crate::durable::state::Change { key: key.clone(), told: true, presence: None };
     bench.home.configs_changed(&[change]);
     let ids = pushed(&bench.drain());
     bench.now_ms += 7;
     bench.ack(conn, ids[0], true);
     assert!(matches!(told(&bench, &topic).subscribers[0].stage, Stage::Repeats { .. }));
-    bench.home.listen(conn, &key, Listener::new(md5, false), true);
+    bench.home.listeners.listen(&mut bench.home.cx, conn, &key, Listener::new(md5, false), true);
     let seen = told(&bench, &topic);
     let one = &seen.subscribers[0];
     assert_eq!((one.has, one.stage), (md5, Stage::Settled));
     assert_eq!((one.pushes[0].outcome, one.pushes[0].after_ms), (Outcome::Acknowledged, 7));
-    assert_eq!(bench.home.count_listeners(&[key]), InspectionReply::Numbers(vec![1]));
+    assert_eq!(bench.home.listeners.count_listeners(&[key]), InspectionReply::Numbers(vec![1]));
 }
 
 #[test]
@@ -154,7 +154,7 @@ fn clients_are_listed_in_bounded_steps() {
     let mut from = Some(0);
     let mut steps = 0;
     while let Some(slot) = from {
-        let seen = bench.home.look_at_clients(bench.now_ms, slot, &wanted);
+        let seen = bench.home.cx.conns.look_at_clients(bench.now_ms, slot, &wanted);
         let InspectionReply::Clients { rows, next } = seen else { panic!() };
         assert!(rows.len() <= INSPECTION_ROWS_MAX);
         all.extend(rows);
@@ -165,22 +165,22 @@ fn clients_are_listed_in_bounded_steps() {
     assert_eq!(&*all[0].ip, "192.0.2.2");
     // A connection without a setup.
     bench.connect(10_000);
-    let stranger = bench.home.look_at_clients(bench.now_ms, 10_000, &wanted);
+    let stranger = bench.home.cx.conns.look_at_clients(bench.now_ms, 10_000, &wanted);
     let InspectionReply::Clients { rows, .. } = stranger else { panic!() };
     assert_eq!((rows.len(), &*rows[0].version, rows[0].module), (1, "", ""));
     let nobody = Wanted { text: "no such".to_owned(), ..wanted.clone() };
-    let seen = bench.home.look_at_clients(bench.now_ms, 0, &nobody);
+    let seen = bench.home.cx.conns.look_at_clients(bench.now_ms, 0, &nobody);
     assert!(matches!(seen, InspectionReply::Clients { rows, .. } if rows.is_empty()));
     // Those that read nothing are found alone.
     let stuck = Wanted { congested: true, ..wanted };
     let conn = bench.client(20_000);
     bench.handle(Message::Congested { conn, congested: true });
     for (slot, found) in [(20_000, 1), (0, 0)] {
-        let seen = bench.home.look_at_clients(bench.now_ms, slot, &stuck);
+        let seen = bench.home.cx.conns.look_at_clients(bench.now_ms, slot, &stuck);
         assert!(matches!(seen, InspectionReply::Clients { rows, .. } if rows.len() == found));
     }
     assert_eq!(
-        bench.home.count_subscribers(&[key, service("t")]),
+        bench.home.subscriptions.count_subscribers(&[key, service("t")]),
         InspectionReply::Numbers(vec![2, 0])
     );
 }
@@ -408,9 +408,9 @@ fn one_connection_is_found_by_its_whole_id() {
     bench.connect(5_001);
     let now = Now { tick_ms: bench.now_ms, unix_ms: 1_700_000_000_000 };
     let clock = Clock { now, lived_ms: bench.now_ms };
-    let id = bench.home.table.get(conn).expect("it is there").id();
+    let id = bench.home.cx.conns.get(conn).expect("it is there").id();
     let InspectionReply::Connections { rows, next: None } =
-        bench.home.look_at_connections(clock, Some(&id), 0)
+        bench.home.cx.conns.look_at_connections(clock, Some(&id), 0)
     else {
         panic!()
     };
@@ -418,22 +418,26 @@ fn one_connection_is_found_by_its_whole_id() {
     let active_ms = rows[0].active_ms;
     assert_eq!(active_ms, 1_700_000_000_000);
     for nobody in ["", "x", "42", &id[..id.len() - 1], "43_192.0.2.2_5000"] {
-        let seen = bench.home.look_at_connections(clock, Some(nobody), 0);
+        let seen = bench.home.cx.conns.look_at_connections(clock, Some(nobody), 0);
         assert!(
             matches!(seen, InspectionReply::Connections { rows, .. } if rows.is_empty()),
             "{nobody}"
         );
     }
-    let InspectionReply::Followers { rows, next: None } = bench.home.look_at_subscribed(conn, None)
+    let InspectionReply::Followers { rows, next: None } =
+        bench.home.subscriptions.look_at_subscribed(&bench.home.cx.conns, conn, None)
     else {
         panic!()
     };
     assert_eq!((rows.len(), &rows[0].service), (1, &key));
-    assert_eq!(bench.home.look_at_ids(clock, &[conn]), InspectionReply::Ids(vec![(id, active_ms)]));
+    assert_eq!(
+        bench.home.cx.conns.look_at_ids(clock, &[conn]),
+        InspectionReply::Ids(vec![(id, active_ms)])
+    );
     // The slot may be reused; the old key must not find the new connection.
     bench.handle(Message::Disconnected { conn });
     assert_eq!(
-        bench.home.look_at_ids(clock, &[conn]),
+        bench.home.cx.conns.look_at_ids(clock, &[conn]),
         InspectionReply::Ids(vec![Default::default()])
     );
 }
