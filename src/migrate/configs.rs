@@ -451,7 +451,7 @@ impl Side {
                 pairs.push((key, value));
             }
         }
-        let condition = replaces.map_or_else(|| NO_CONTENT_MD5.to_owned(), hex);
+        let condition = replaces.map_or_else(|| NO_CONTENT_MD5.to_owned(), Md5::to_hex);
         let mut headers = vec![("casMd5", condition.as_str())];
         headers.extend(beta.map(|addresses| ("betaIps", addresses)));
         if config.server_md5.is_some() {
@@ -589,7 +589,7 @@ mod tests {
     #[test]
     fn decrypted_content_gets_its_stored_form_back_or_is_rejected() {
         let stored = encryption::encrypt("cipher-aes-a", "secret", None).unwrap();
-        let md5 = hex(Md5::of(&stored.content));
+        let md5 = Md5::of(&stored.content).to_hex();
         for content in ["secret", &stored.content] {
             let value = json!({"content": content, "md5": md5, "encryptedDataKey": stored.key});
             assert_eq!(read("cipher-aes-a", &value).unwrap().content, stored.content);

@@ -58,7 +58,7 @@ const BASELINE_PREFIX: &str = "md5:";
 /// The `src_ip` of a copy: a prefix of the MD5 that both rows had when they were written. It shows
 /// later which of them was edited. It has 20 characters, the column's width in Nacos 1.
 pub fn baseline(md5: Md5) -> String {
-    format!("{BASELINE_PREFIX}{}", &hex(md5)[..16])
+    format!("{BASELINE_PREFIX}{}", &md5.to_hex()[..16])
 }
 
 /// The identity and fingerprint of a row of `config_info` or `config_info_gray`.

@@ -12,7 +12,7 @@ use std::path::Path;
 
 /// Describes the files in a folder as text or JSON. Returns the text and an exit code.
 pub fn inspect(folder: &Path, as_json: bool) -> (String, u8) {
-    let looked = open_files(Folder::open_files(folder));
+    let looked = open_files(Folder::existing(folder));
     let seen = match looked.and_then(|files| look(&*files, Thoroughness::Quick)) {
         Ok(seen) => seen,
         Err(error) => return unreadable(folder, &error),

@@ -62,7 +62,7 @@ pub fn answer(data: &Path, request: &Request, sink: &mut dyn Sink) -> Answered {
         }),
         Request::Store => read_only(data, async |group| Ok(status::of_store(&group.status()))),
         Request::User(change) => {
-            let folder = Folder::open_files(&data.join(FOLDER)).to_write();
+            let folder = Folder::existing(&data.join(FOLDER)).to_write();
             let files = open_files(folder).map_err(lacking)?;
             on_the_store(data, files, false, async |group| {
                 let tables = group.with(|replica| replica.state().tables().clone());
@@ -74,7 +74,7 @@ pub fn answer(data: &Path, request: &Request, sink: &mut dyn Sink) -> Answered {
 }
 
 fn read_only(data: &Path, work: impl AsyncFnOnce(&Group<Replica>) -> Answered) -> Answered {
-    let files = open_files(Folder::open_files(&data.join(FOLDER))).map_err(lacking)?;
+    let files = open_files(Folder::existing(&data.join(FOLDER))).map_err(lacking)?;
     let place = ReadOnlyFolder::new(files);
     on_the_store(data, Arc::new(place), true, work)
 }
@@ -98,7 +98,7 @@ fn on_the_store(
         );
         return Err(Refusal::unseen(text));
     }
-    let files = open_files(Folder::open_files(&data.join(FOLDER))).map_err(lacking)?;
+    let files = open_files(Folder::existing(&data.join(FOLDER))).map_err(lacking)?;
     let looked = check::look(&*files, Thoroughness::Thorough);
     if let Some(finding) = looked.map_err(lacking)?.findings.first() {
         let text =

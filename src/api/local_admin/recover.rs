@@ -8,7 +8,7 @@ use super::backup::BackupWriter;
 use super::wire::{Refusal, Request};
 use super::{offline, outside, restore};
 use nacre_node::kms::Kms;
-use nacre_storage::at_rest::{Envelope, Vault};
+use nacre_storage::at_rest::Envelope;
 use nacre_storage::raft::FOLDER;
 use nacre_storage::raft::marker::Marker;
 use rustix::fs::{CWD, RenameFlags, renameat_with};

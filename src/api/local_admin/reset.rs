@@ -5,7 +5,7 @@ use super::backup::DIRECTORY_MODE;
 use super::restore::DRAFT;
 use super::wire::Refusal;
 use nacre_node::kms::Kms;
-use nacre_storage::at_rest::{Envelope, Vault};
+use nacre_storage::at_rest::Envelope;
 use nacre_storage::raft::{FOLDER, Folder};
 use std::fs::{self, DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt;

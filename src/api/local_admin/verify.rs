@@ -28,7 +28,7 @@ damaged files, and check the host's disk and memory.
 /// Checks every page and every checksum of the files in a folder. Returns a text for the operator
 /// and an exit code.
 pub fn verify(folder: &Path) -> (String, u8) {
-    let looked = open_files(Folder::open_files(folder));
+    let looked = open_files(Folder::existing(folder));
     match looked.and_then(|files| look(&*files, Thoroughness::Thorough)) {
         Ok(seen) => report(&seen),
         Err(error) => unreadable(folder, &error),

@@ -112,7 +112,7 @@ pub async fn publish(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     };
     let (api, tenant) = (caller.api, Tenant::new(&by.user, namespace));
     tenant.scope(pin!(api.plugins.prepare(&api.tables, &mut publish))).await?;
-    let md5 = hex(Md5::of(publish.content.as_deref().unwrap_or_default()));
+    let md5 = Md5::of(publish.content.as_deref().unwrap_or_default()).to_hex();
     let call = message::config::Call::Publish { request: Box::new(publish), by };
     decided(caller.api.ask(Call::Config(call)).await?)?;
     Ok(PublishConfigResponse { md5 }.encode_to_vec())
@@ -168,7 +168,7 @@ pub async fn batch(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
         items,
     };
     tenant.scope(pin!(api.plugins.prepare_batch(&api.tables, &mut batch))).await?;
-    let md5 = |item: &BatchItem| item.request.content.as_deref().map(|it| hex(Md5::of(it)));
+    let md5 = |item: &BatchItem| item.request.content.as_deref().map(|it| Md5::of(it).to_hex());
     let md5s = batch.items.iter().map(|item| md5(item).unwrap_or_default()).collect();
     let call = message::config::Call::Batch { batch: Box::new(batch), by };
     match api.shard_client.ask(Call::Config(call)).await {
@@ -219,7 +219,7 @@ pub async fn get(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcom
     let response = GetConfigResponse {
         content: String::new(),
         r#type: variant.details().config_type.to_owned(),
-        md5: hex(variant.md5),
+        md5: variant.md5.to_hex(),
         modified_unix_ms: variant.modified_ms,
     };
     with_content(&response, GET_CONTENT_FIELD, &found)
@@ -227,7 +227,7 @@ pub async fn get(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcom
 
 /// Empty for an absent config.
 fn md5_of(found: &Found) -> String {
-    found.variant().map(|variant| hex(variant.md5)).unwrap_or_default()
+    found.variant().map(|variant| variant.md5.to_hex()).unwrap_or_default()
 }
 
 /// A `WatchConfigResponse`, and its MD5.

@@ -5,7 +5,6 @@
 
 use super::journal::Digest;
 use super::options::{Mode, REPLICAS, SIDE_NAMES, index};
-use crate::configs::hex;
 use crate::item::Item;
 use crate::state::{StateDirectory, StateError};
 use nacre_reconcile::{Observation, Replica};
@@ -81,7 +80,7 @@ impl ConflictList {
 
 pub fn id(item: &Item, seen: &Observation<Digest>) -> String {
     let all = json!([item, seen.cluster, seen.local, seen.remote]);
-    hex(Md5::of(&all.to_string()))[..ID_DIGITS].to_owned()
+    Md5::of(&all.to_string()).to_hex()[..ID_DIGITS].to_owned()
 }
 
 /// The command that resolves conflicts.

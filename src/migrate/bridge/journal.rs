@@ -1,6 +1,5 @@
 //! The durable baselines: one JSON record a line, of which the last one of an item counts.
 
-use crate::configs::hex;
 use crate::item::Item;
 use crate::state::{StateDirectory, StateError};
 use nacre_reconcile::instance::Registrations;
@@ -34,7 +33,7 @@ impl From<Md5> for Digest {
 impl From<Digest> for String {
     fn from(digest: Digest) -> Self {
         let parts = std::iter::once(digest.content).chain(digest.attributes);
-        parts.map(hex).collect::<Vec<_>>().join("+")
+        parts.map(Md5::to_hex).collect::<Vec<_>>().join("+")
     }
 }
 

@@ -11,7 +11,7 @@ use super::options::{Mode, Options, REPLICAS, SIDE_NAMES, index};
 use super::stored::Report;
 use crate::ai_layout::{self, Id};
 use crate::ai_storage::is_unavailable;
-use crate::configs::{Name, hex};
+use crate::configs::Name;
 use crate::http::Fault;
 use crate::item::Item;
 use crate::side::Side;
@@ -208,7 +208,7 @@ impl<'a> Resources<'a> {
         let mut listed = String::new();
         let result = self.sides.iter().try_for_each(|side| {
             let rows = side.internal_configs(id, AI_RECORD_GROUP)?;
-            listed.extend(rows.into_iter().map(|row| hex(row.md5)).chain([" ".to_owned()]));
+            listed.extend(rows.into_iter().map(|row| row.md5.to_hex()).chain([" ".to_owned()]));
             Ok::<(), Fault>(())
         });
         let records = result.map(|()| Md5::of(&listed)).map_err(|fault| match &fault {
@@ -405,6 +405,6 @@ struct Pass<'a> {
 fn conflict(title: &str, reason: &str, parts: &[Parts; 2]) -> Conflict {
     let digest = |parts: &Parts| Digest::from(Md5::of(&json!(parts).to_string()));
     let [old, new] = parts.each_ref().map(|parts| (!parts.is_empty()).then(|| digest(parts)));
-    let id = hex(Md5::of(&json!([title, old, new]).to_string()))[..ID_DIGITS].to_owned();
+    let id = Md5::of(&json!([title, old, new]).to_string()).to_hex()[..ID_DIGITS].to_owned();
     Conflict { id, item: title.to_owned(), reason: reason.to_owned(), old, new }
 }

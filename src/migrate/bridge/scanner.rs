@@ -4,7 +4,7 @@
 //! the list of a namespace, which is read when its count differs. The results are hints only: every
 //! decision reads the config itself.
 
-use crate::configs::{Listing, Name, hex};
+use crate::configs::{Listing, Name};
 use crate::http::{Fault, Method};
 use crate::parallel;
 use crate::side::{PUBLIC, Side};
@@ -96,7 +96,7 @@ impl<'a> Scanner<'a> {
 fn listen(side: &Side, known: &[(&Name, &Md5)]) -> Result<Vec<Name>, Fault> {
     let mut request = String::new();
     for (Name { namespace, group, data_id }, md5) in known {
-        request.push_str(&format!("{data_id}{WORD}{group}{WORD}{}", hex(**md5)));
+        request.push_str(&format!("{data_id}{WORD}{group}{WORD}{}", md5.to_hex()));
         let (_, tenant) = side.tenant(namespace);
         if !tenant.is_empty() {
             request.push(WORD);

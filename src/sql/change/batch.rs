@@ -2,7 +2,7 @@
 
 use super::{Done, configs, decide};
 use crate::entry::Entry;
-use crate::rows::{Tenants, hex};
+use crate::rows::Tenants;
 use crate::session::{Failure, Session};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::answer::Answer;
@@ -40,7 +40,7 @@ pub fn change(
     for item in batch.items() {
         // An absent row cannot be locked. No content has this MD5, so the publish fails if another
         // server has created the config meanwhile.
-        let base = hex(item.base.unwrap_or(Md5([0; 16])));
+        let base = item.base.unwrap_or(Md5([0; 16])).to_hex();
         let command = match (item.operation, item.command()) {
             (Operation::Publish(mut publish), _) => {
                 publish.limits.quotas = None;

@@ -3,7 +3,7 @@
 use super::{Done, decide, legacy_grays};
 use crate::entry::Entry;
 use crate::older::Tables;
-use crate::rows::{COPIER, Found, Tenants, author, baseline, extras, hex, or_null, rule_text};
+use crate::rows::{COPIER, Found, Tenants, author, baseline, extras, or_null, rule_text};
 use crate::session::{Failure, Session, Value};
 use crate::statements as sql;
 use nacre_shards::config::details::Details;
@@ -129,8 +129,11 @@ impl<'a> Writer<'a> {
 
     fn put_config(&mut self, formal: &Variant, there: &Entry) -> Result<(), Failure> {
         let details = formal.details();
-        let about: [Value; 3] =
-            [details.app_name.into(), (&*formal.content()).into(), hex(formal.md5).as_str().into()];
+        let about: [Value; 3] = [
+            details.app_name.into(),
+            (&*formal.content()).into(),
+            formal.md5.to_hex().as_str().into(),
+        ];
         let rest = [
             or_null(details.description),
             or_null(details.usage),
@@ -227,7 +230,7 @@ impl<'a> Writer<'a> {
                 rule_text(gray.rule()).as_str().into(),
                 details.app_name.into(),
                 (&*variant.content()).into(),
-                hex(variant.md5).as_str().into(),
+                variant.md5.to_hex().as_str().into(),
                 ip,
                 user,
                 details.encrypted_data_key.into(),
@@ -325,7 +328,7 @@ impl<'a> Writer<'a> {
             tenant.into(),
             details.app_name.into(),
             content.into(),
-            hex(md5).as_str().into(),
+            md5.to_hex().as_str().into(),
             by[0].into(),
             by[1].into(),
             operation.letter().into(),

@@ -5,7 +5,6 @@
 //! row that outlives its release would therefore start the release again.
 
 use crate::older::Tables;
-use crate::rows::hex;
 use crate::session::{Failure, Session, Value};
 use crate::statements as sql;
 use nacre_shards::config::entry::Gray;
@@ -49,8 +48,11 @@ pub fn put(
     let Some(row) = LegacyRow::new(tables, &gray.name) else { return Ok(()) };
     let (variant, rule) = (&gray.variant, gray.rule());
     let details = variant.details();
-    let mut values: Vec<Value> =
-        vec![details.app_name.into(), (&*variant.content()).into(), (&*hex(variant.md5)).into()];
+    let mut values: Vec<Value> = vec![
+        details.app_name.into(),
+        (&*variant.content()).into(),
+        (&*variant.md5.to_hex()).into(),
+    ];
     values.extend_from_slice(by);
     let (update, insert) = match (&row, rule.kind) {
         (LegacyRow::Beta, RuleKind::Beta) => {

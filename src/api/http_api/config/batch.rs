@@ -202,7 +202,7 @@ pub async fn baselines(api: &Api, input: &Input<'_>) -> Answered {
     let log = all.applies.get(&*input.text("source")).into_iter().flat_map(|log| log.iter());
     let applies = log.filter(|apply| apply.overlaps(group.unwrap_or_default())).map(|apply| {
         let Apply { number, group, digest, revision } = apply;
-        json!({ "number": number, "group": group, "digest": hex(*digest), "revision": revision })
+        json!({ "number": number, "group": group, "digest": digest.to_hex(), "revision": revision })
     });
     let (unsupported, applies) = (json!(unsupported), applies.collect::<Value>());
     let head = format!(r#"{{"unsupported":{unsupported},"applies":{applies},"items":"#);
@@ -211,7 +211,7 @@ pub async fn baselines(api: &Api, input: &Input<'_>) -> Answered {
             "groupName": key.name().group,
             "dataId": key.name().data_id,
             "source": &*baselines[at].source,
-            "md5": hex(baselines[at].md5),
+            "md5": baselines[at].md5.to_hex(),
             "owner": baselines[at].is_owner,
         }))
     });

@@ -71,7 +71,7 @@ fn parts(key: &str) -> Option<(Vec<u8>, [u8; VECTOR_BYTES])> {
     if text.len() > KEY_TEXT_BYTES_MAX {
         return None;
     }
-    let bytes = hex::decode(text).ok()?;
+    let bytes = hex::decode(&text).ok()?;
     let vector = text.first_chunk::<VECTOR_BYTES>()?;
     matches!(bytes.len(), 16 | 24 | 32).then_some((bytes, *vector))
 }
