@@ -1,4 +1,4 @@
-//! `nacre agent` against real servers. See `agent/README.md`.
+//! `nacre agent` against real servers.
 
 mod child;
 mod connection;

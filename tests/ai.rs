@@ -1,4 +1,4 @@
-//! The AI registry on real servers. See `ai/README.md`.
+//! The AI registry on real servers.
 
 mod a2a;
 mod access;

@@ -1,4 +1,4 @@
-//! The remote commands against real servers. See `cli/README.md`.
+//! The remote commands against real servers.
 
 mod cluster;
 mod configs;

@@ -1,4 +1,4 @@
-//! Moving from a running server to another one. See `moving/README.md`.
+//! Moving from a running server to another one.
 
 mod ai;
 mod baseline;

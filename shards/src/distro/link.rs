@@ -154,7 +154,7 @@ mod tests {
         assert_eq!(SlotRange { first: 0, end: 2_049 }.owner(Map { cores: 2 }), None);
     }
 
-    /// Fixtures of the formats in `docs/replication.md`.
+    /// Fixtures of the formats in `docs/formats.md`.
     #[test]
     fn the_encoding_is_stable_and_invalid_values_are_rejected() {
         let range = SlotRange { first: 2_048, end: 4_096 };

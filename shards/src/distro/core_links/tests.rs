@@ -37,7 +37,7 @@ fn a_link_carries_only_its_slots_and_is_quiet_otherwise() {
     assert_eq!(message::decode(sent.clone()), Some((vec![(2, shown), change(3, 1)], None)));
     links.put(&Vec::new(), Some(&digests()));
     let [(1, LinkReply::Send(sent))] = &replies(&mut links)[..] else { panic!("link 2 is busy") };
-    // The fixture of `docs/replication.md`: no items, the first slot, two digests.
+    // The fixture of `docs/formats.md`: no items, the first slot, two digests.
     let fixture = b"\0\0\0\0\0\0\x0a\0\0\0\0\0\0\0\x0b\0\0\0\0\0\0\0";
     assert_eq!(sent[..], fixture[..]);
     assert!(links.take_digest_request() && !links.is_ready());

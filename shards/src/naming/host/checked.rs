@@ -1,5 +1,5 @@
 //! Health checks that an instance asks for in its metadata, and what comes of them
-//! (`instance-availability.md`, "gRPC health checks").
+//! (`health-checks.md`, "gRPC health checks").
 
 use super::{Host, Publication};
 use nacre_proto::text::Pairs;

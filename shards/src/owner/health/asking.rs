@@ -1,5 +1,5 @@
 //! Ephemeral instances that ask to be checked over gRPC
-//! (`instance-availability.md`, "gRPC health checks").
+//! (`health-checks.md`, "gRPC health checks").
 //!
 //! The node of their client checks them; other nodes get the result with the publication. An
 //! instance that fails is hidden, not removed: its client would not register it again.
