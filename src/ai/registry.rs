@@ -11,8 +11,11 @@ use crate::mcp::{self, Mcp};
 use crate::record::{Record, Scope, Version};
 use crate::{Context, Error, Response, Result, Route, work};
 use chrono::DateTime;
+use serde::Serialize;
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use std::cmp::Reverse;
+use std::collections::HashSet;
 
 const LIMIT_DEFAULT: i64 = 30;
 const LIMIT_MAX: i64 = 100;
@@ -63,7 +66,7 @@ async fn entry(
     api: Api,
     record: &Record,
     version: &Version,
-) -> Result<Option<Value>> {
+) -> Result<Option<Box<RawValue>>> {
     let cx = &cx.in_namespace(&record.namespace);
     work::check_memory()?;
     let content = mcp::outline(cx, record, version).await?;
@@ -77,7 +80,7 @@ async fn entry(
     if api == Api::Official {
         schema::restrict(&mut entry["server"]);
     }
-    Ok(Some(entry))
+    work::flatten(&entry).map(Some)
 }
 
 /// The served records whose name satisfies `is_wanted`.
@@ -111,8 +114,6 @@ async fn list(cx: &Context, api: Api) -> Result<Response> {
     if limit < 1 {
         return Err(Error::invalid("`limit` must be at least 1"));
     }
-    let mut offset: usize = (cx.param("cursor").unwrap_or("0").parse())
-        .map_err(|_| Error::invalid("`cursor` must be the `nextCursor` of a response"))?;
     let since_ms = updated_since_ms(cx)?;
     let wanted = cx.param("version").or(since_ms.is_none().then_some("latest"));
     let matches = |(record, version): &(&Record, &Version)| {
@@ -127,10 +128,12 @@ async fn list(cx: &Context, api: Api) -> Result<Response> {
     let has_text = |name: &str| name.to_lowercase().contains(&search);
     let is_found =
         |name: &str| has_text(name) || api == Api::Official && has_text(&schema::qualified(name));
-    let records = records(cx, is_found).await?;
+    let (mut records, mut names) = (records(cx, is_found).await?, HashSet::new());
+    // The other routes address a server by its name alone, and find the first.
+    records.retain(|record| api == Api::Nacos || names.insert(schema::qualified(&record.name)));
     let versions = |record| newest_first(record).into_iter().map(move |version| (record, version));
     let found: Vec<_> = records.iter().flat_map(versions).filter(matches).collect();
-    let mut servers = Vec::new();
+    let (mut servers, mut offset) = (Vec::new(), position(cx.param("cursor"), &found)?);
     while servers.len() < limit.min(LIMIT_MAX) as usize
         && let Some((record, version)) = found.get(offset)
     {
@@ -138,14 +141,37 @@ async fn list(cx: &Context, api: Api) -> Result<Response> {
         offset += 1;
     }
     let mut metadata = json!({"count": servers.len()});
-    if offset < found.len() {
-        metadata["nextCursor"] = offset.to_string().into();
+    if let Some((record, version)) = found.get(offset) {
+        let key = json!([record.namespace, record.name, version.version]);
+        metadata["nextCursor"] = hex::encode(key.to_string()).into();
     }
     Ok(page(servers, metadata))
 }
 
-fn page(servers: Vec<Value>, metadata: Value) -> Response {
-    Response::json(Value::from_iter([("servers", servers.into()), ("metadata", metadata)]))
+/// The index at which a cursor continues. It names the next entry, so that changes before that
+/// entry skip nothing. A number is an offset, as in Nacos.
+fn position(cursor: Option<&str>, found: &[(&Record, &Version)]) -> Result<usize> {
+    let cursor = cursor.unwrap_or("0");
+    if let Ok(offset) = cursor.parse() {
+        return Ok(offset);
+    }
+    let key = hex::decode(cursor).ok().and_then(|json| serde_json::from_slice(&json).ok());
+    let [namespace, name, version]: [String; 3] =
+        key.ok_or_else(|| Error::invalid("`cursor` must be the `nextCursor` of a response"))?;
+    let key = (namespace != "public", &namespace, &name);
+    let order = |it: &Record| (it.namespace != "public", &it.namespace, &it.name).cmp(&key);
+    let first = found.partition_point(|(record, _)| order(record).is_lt());
+    let mut versions = found[first..].iter().take_while(|(record, _)| order(record).is_eq());
+    Ok(first + versions.position(|(_, it)| it.version == version).unwrap_or(0))
+}
+
+fn page(servers: Vec<Box<RawValue>>, metadata: Value) -> Response {
+    #[derive(Serialize)]
+    struct Page {
+        metadata: Value,
+        servers: Vec<Box<RawValue>>,
+    }
+    Response::json(Page { metadata, servers })
 }
 
 fn not_found() -> Error {

@@ -9,6 +9,7 @@ use nacre_runtime::executor::within;
 use nacre_runtime::heap::{self, Reservation};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::value::RawValue;
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::io::{self, Write};
@@ -130,6 +131,13 @@ pub fn encode(before: &[u8], value: &impl Serialize, after: &[u8]) -> Result<Vec
         (Err(_), Buffer(_, Some(error))) => Err(error),
         (Err(error), _) => Err(Error::internal(format!("failed to encode JSON: {error}"))),
     }
+}
+
+/// Encodes an element of a list, so that its tree can be freed before the next one is built.
+pub fn flatten(element: &impl Serialize) -> Result<Box<RawValue>> {
+    check_memory()?;
+    serde_json::value::to_raw_value(element)
+        .map_err(|error| Error::internal(format!("failed to encode JSON: {error}")))
 }
 
 /// A buffer that grows only within the memory budget, and the reason why it could not.

@@ -148,3 +148,17 @@ pub fn a_deletion_that_races_releases_converges(nodes: &[Http]) {
         }
     }
 }
+
+#[test]
+fn a_reference_to_the_own_service_keeps_the_address_replaceable() {
+    let (http, server) = (shared().admin(0), server("fixed-own", "1", "mcp-sse"));
+    put_direct(&http, &server, 81);
+    let data = json!({"groupName": "mcp-endpoints", "serviceName": "fixed-own::1"});
+    let (specification, endpoint) = (server.to_string(), json!({"type": "REF", "data": data}));
+    let endpoint = endpoint.to_string();
+    http.put(MCP, &[("serverSpecification", &specification), ("endpointSpecification", &endpoint)])
+        .data();
+    await_ports(&http, "fixed-own::1", &[81]);
+    put_direct(&http, &server, 82);
+    await_ports(&http, "fixed-own::1", &[82]);
+}

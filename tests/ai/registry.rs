@@ -80,3 +80,19 @@ fn a_version_has_its_remotes_and_no_secrets() {
     assert_eq!(column(&official, "isLatest"), json!([true, false]));
     assert_eq!(get("versions/3").status, 404);
 }
+
+#[test]
+fn a_deletion_between_pages_skips_no_server() {
+    let (admin, registry) = (shared().admin(0), shared().registry(0));
+    for name in ["moved/a", "moved/b", "moved/c"] {
+        admin.post(MCP, &[("serverSpecification", &server(name, "1", "stdio").to_string())]).data();
+    }
+    let page = |cursor: &str| {
+        registry.get("/v0.1/servers", &[("search", "moved/"), ("limit", "1"), ("cursor", cursor)])
+    };
+    let cursor = page("").json()["metadata"]["nextCursor"].as_str().unwrap().to_owned();
+    for (deleted, next) in [("moved/a", "moved/b"), ("moved/b", "moved/c")] {
+        admin.delete(MCP, &[("mcpName", deleted)]).data();
+        assert_eq!(page(&cursor).json()["servers"][0]["server"]["name"], next);
+    }
+}

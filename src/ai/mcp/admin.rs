@@ -73,7 +73,7 @@ async fn list(cx: &Context) -> Result<Response> {
             document::merge(&mut item, basic_info(&record, version, &content));
         }
         nulls::add_to_server(&mut item);
-        items.push(item);
+        items.push(crate::work::flatten(&item)?);
     }
     Ok(Response::page(total, page, items))
 }

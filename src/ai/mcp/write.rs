@@ -7,6 +7,7 @@ use crate::lifecycle::{ResourceType, Resources};
 use crate::record::{Record, Status};
 use crate::{Context, Error, Result};
 use nacre_proto::code::Code;
+use nacre_shards::message::answer::Reason;
 use std::collections::BTreeSet;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,9 +43,31 @@ pub async fn withdrawn(cx: &Context, spec: &Specification) -> Result<Option<Reco
     Ok(is_same.then_some(record))
 }
 
-pub async fn save(cx: &Context, spec: Specification, mode: Mode) -> Result<Record> {
+/// A reference to the version's own service keeps its fixed address. Clients such as
+/// nacos-mcp-router send back the `serviceRef` that they have read when they update the tools.
+async fn keep_address(cx: &Context, record: &Record, spec: &mut Specification) -> Result<()> {
+    let version = record.version(&spec.version).filter(|it| it.status.is_published());
+    if let Some(version) = version
+        && spec.content.address.is_none()
+        && endpoints::fixed_service(record, version, &spec.content).is_some()
+    {
+        match Resources::<Mcp>::new(cx).content(record, version).await {
+            Ok(stored) => spec.content.address = stored.address,
+            Err(error) if error.reason == Reason::Busy => return Err(error),
+            // An update repairs a damaged version.
+            Err(_) => {}
+        }
+    }
+    Ok(())
+}
+
+pub async fn save(cx: &Context, mut spec: Specification, mode: Mode) -> Result<Record> {
     let resources = Resources::<Mcp>::new(cx);
-    let exists = resources.find(&spec.name).await?.is_some();
+    let existing = resources.find(&spec.name).await?;
+    let exists = existing.is_some();
+    if let Some(record) = &existing {
+        keep_address(cx, record, &mut spec).await?;
+    }
     endpoints::authorize_references(cx, &spec.name, &spec.content).await?;
     let new_id = match &spec.id {
         // A draft has no configs by which a second use of its ID could be detected.

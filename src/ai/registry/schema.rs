@@ -75,10 +75,16 @@ pub fn conform(server: &mut Value) {
         fill(repository, "source", host.unwrap_or_default().trim_end_matches(".com").into());
     }
     retain(server, "icons", |icon| url(&icon["src"]).is_some());
+    for icon in items_mut(server, "icons") {
+        keep_if(icon, "sizes", Value::is_array);
+    }
     items_mut(server, "packages").iter_mut().for_each(conform_package);
-    let is_complete = |it: &Value| text(&it["registryType"]).and(text(&it["identifier"])).is_some();
+    let is_complete = |it: &Value| {
+        let is_reachable = it["transport"]["type"] == "stdio" || it["transport"]["url"].is_string();
+        is_reachable && text(&it["registryType"]).and(text(&it["identifier"])).is_some()
+    };
     retain(server, "packages", is_complete);
-    items_mut(server, "remotes").iter_mut().for_each(|remote| retain(remote, "headers", has_name));
+    items_mut(server, "remotes").iter_mut().for_each(|remote| conform_inputs(remote, "headers"));
 }
 
 fn conform_package(package: &mut Value) {
@@ -89,9 +95,13 @@ fn conform_package(package: &mut Value) {
     keep_if(package, "fileSha256", |digest| text(digest).is_some());
     keep_if(package, "transport", |transport| text(&transport["type"]).is_some());
     fill(package, "transport", json!({"type": "stdio"}));
-    retain(package, "environmentVariables", has_name);
+    conform_inputs(package, "environmentVariables");
+    if let Some(transport) = package.get_mut("transport") {
+        conform_inputs(transport, "headers");
+    }
     for list in ["runtimeArguments", "packageArguments"] {
         for argument in items_mut(package, list) {
+            conform_input(argument);
             keep_if(argument, "type", |kind| kind == "positional" || kind == "named");
             let kind = if has_name(argument) { "named" } else { "positional" };
             fill(argument, "type", kind.into());
@@ -99,6 +109,28 @@ fn conform_package(package: &mut Value) {
             if argument["type"] == "positional" && argument["value"].is_null() {
                 fill(argument, "valueHint", "value".into());
             }
+        }
+    }
+}
+
+fn conform_inputs(object: &mut Value, list: &str) {
+    retain(object, list, has_name);
+    items_mut(object, list).iter_mut().for_each(conform_input);
+}
+
+/// Gives the members of an input the types of the schema.
+fn conform_input(input: &mut Value) {
+    const FORMATS: [&str; 4] = ["string", "number", "boolean", "filepath"];
+    keep_if(input, "format", |format| format.as_str().is_some_and(|it| FORMATS.contains(&it)));
+    for (name, member) in input.as_object_mut().into_iter().flatten() {
+        match (name.as_str(), &*member) {
+            ("isRequired" | "isRepeated" | "isSecret", Value::String(flag)) => {
+                *member = flag.eq_ignore_ascii_case("true").into();
+            }
+            ("default" | "value", Value::Number(_) | Value::Bool(_)) => {
+                *member = member.to_string().into();
+            }
+            _ => {}
         }
     }
 }
