@@ -33,7 +33,6 @@ pub mod list;
 pub mod lock;
 pub mod long_poll;
 pub mod naming;
-pub mod node;
 pub mod open_api;
 pub mod payload;
 pub mod properties;

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-pub use nacre_proto::node::Core;
+pub use nacre_types::Core;
 
 /// The core that accepted a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]

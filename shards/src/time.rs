@@ -1,6 +1,6 @@
 //! Time, as the driver of a shard hands it in.
 
-pub use nacre_proto::node::Now;
+pub use nacre_types::Now;
 
 /// Expands a deadline to 64 bits. Records store the low 32 bits of milliseconds, so `now_ms` must
 /// be less than 24 days away from it.

@@ -4,7 +4,7 @@ pub mod redo;
 pub mod unix_time;
 
 use crate::clock::unix_time::{ClockFollower, Moved, UnixTime};
-use nacre_proto::node::Now;
+use nacre_types::Now;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 

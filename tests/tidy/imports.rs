@@ -38,7 +38,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "src/node",
         &[
-            "properties",
+            "kms",
             "telemetry",
             "jobs",
             "audit",

@@ -3,7 +3,7 @@
 use super::lane::{self, Lane};
 use super::wake::CoreWaker;
 use crossbeam::queue::SegQueue;
-use nacre_proto::node::Core;
+use nacre_types::Core;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 
