@@ -1,5 +1,5 @@
-//! The cost of authentication per gRPC request: checking a known token, and the user's right to
-//! read the requested config. For comparison, the same check with authentication off.
+//! The cost of authentication per gRPC request: checking a known token, and the user's permission
+//! to read the requested config. For comparison, the same check with authentication off.
 
 use nacre_auth::token::Signer;
 use nacre_auth::{Authenticator, Policy, worker};

@@ -1,5 +1,5 @@
-//! The cost of a DNS answer about a service that is known: from the bytes of the query to those of
-//! the answer, without the system calls. It must allocate nothing.
+//! The cost of a DNS response for a cached service: from the bytes of the query to those of the
+//! response, without the system calls. It must allocate nothing.
 
 use ahash::RandomState;
 use nacre_bench::gauge::Gauge;

@@ -6,7 +6,7 @@ use nacre_shards::home::push::trace::{Note, Trace, TraceEvent};
 use nacre_shards::response;
 use std::hint::black_box;
 
-/// Writes the digits of an id and two short pieces around the shared list. Does not copy the list
+/// Writes the digits of an id and two short chunks around the shared list. Does not copy the list
 /// and does not allocate.
 const PUSH_NS: u64 = 60;
 

@@ -23,7 +23,7 @@ const REGISTER_NS: u64 = 3_000;
 /// The list is encoded already: a look-up and a reference to the shared body.
 const QUERY_NS: u64 = 1_500;
 
-/// The same, and the home core's interest is recorded.
+/// Like a query, plus recording the home core's interest.
 const SUBSCRIBE_NS: u64 = 1_800;
 
 const SERVICES: usize = 10_000;

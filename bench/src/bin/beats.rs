@@ -1,4 +1,5 @@
-//! The cost of instances with heartbeats on their owner core: per beat, per sweep, and in memory.
+//! The cost of instances with heartbeats on their owner core: per heartbeat, per sweep, and in
+//! memory.
 //!
 //! `cargo run --profile dist -p nacre-bench --bin beats`. Measures the CPU time of this thread,
 //! which is less sensitive to a busy machine. HTTP and messages between cores are not included.
@@ -21,7 +22,7 @@ static ALLOCATOR: Counting = Counting;
 
 const INSTANCES: usize = 1_000_000;
 const EACH: usize = 10;
-/// A beat every 5 s; the wheel advances every 16 ms.
+/// A heartbeat every 5 s; the wheel advances every 16 ms.
 const PERIOD_MS: u64 = 5_000;
 const STEP_MS: u64 = 16;
 
@@ -73,8 +74,8 @@ fn main() {
         register(&mut state, &rules, &mut ids, at, at_ms);
     }
     println!("{} bytes an instance", (live_bytes() - before) / INSTANCES);
-    // Four rounds of beats, each distributed over the period. Sweeps and beats are measured
-    // separately.
+    // Four rounds of heartbeats, each distributed over the period. Sweeps and heartbeats are
+    // measured separately.
     let (mut beating_ns, mut sweeping_ns, mut beats) = (0, 0, 0);
     let orders: Vec<CheckedCall> = (0..INSTANCES).map(beat).collect();
     let mut next = 0;

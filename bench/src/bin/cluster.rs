@@ -93,7 +93,7 @@ fn connect(number: usize) -> Result<Client> {
     Ok(Client::connect(address, Profile::default())?)
 }
 
-/// Time from the call that changes an instance until the last of all watchers was told.
+/// Time from the call that changes an instance until the last of all watchers is notified.
 fn changes() -> Result<()> {
     let service = ServiceName::public("measured");
     let providers = (0..PROVIDERS).map(|number| {

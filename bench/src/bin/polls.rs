@@ -83,7 +83,7 @@ fn poll(address: &str) -> Result<TcpStream> {
     post(address, "/nacos/v1/cs/configs/listener", &header, &body)
 }
 
-/// Reads the head and body of a response that arrives in one piece, as short ones do.
+/// Reads the head and body of a response that arrives in one read, as short ones do.
 fn answer(stream: &mut TcpStream) -> Result<String> {
     let mut bytes = [0; 2_048];
     let read = stream.read(&mut bytes)?;

@@ -1,4 +1,4 @@
-//! xDS streams that follow all services, as Envoy does: the server's CPU time for one change, the
+//! xDS streams that watch all services, as Envoy does: the server's CPU time for one change, the
 //! time until the last stream has it, and the memory of a stream. `bench/mesh` starts it.
 //!
 //!     proxies HTTP_ADDRESS PID SERVICES whole|delta
@@ -23,13 +23,13 @@ const DELTA: &str =
 const CLUSTERS: &str = "type.googleapis.com/envoy.config.cluster.v3.Cluster";
 const ENDPOINTS: &str = "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment";
 
-/// So many streams are open at once, one number after the other.
+/// The numbers of concurrent streams, measured in turn.
 const STREAMS: [usize; 4] = [1, 10, 100, 1_000];
 /// Changes that are measured with each number of streams.
 const CHANGES: u32 = 50;
 /// Timeout for a response.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// A stream that has nothing to say for this long has said all.
+/// A stream that is idle for this long has delivered everything.
 const SILENCE: Duration = Duration::from_millis(300);
 
 /// A stream of one of the two protocols, which has all clusters and their endpoints.
@@ -173,7 +173,7 @@ fn main() -> Result<()> {
             streams.push(stream);
         }
         let each = resident_bytes(pid)?.saturating_sub(before) / (wanted - had) as u64;
-        // What a stream has to say after it was opened must not count as a change.
+        // The initial responses of a stream must not count as a change.
         while streams[wanted - 1].next(SILENCE).is_ok() {}
         let (began, cpu) = (now(), cpu_ns(pid)?);
         let (mut slowest, mut behind) = (Duration::ZERO, Duration::ZERO);
