@@ -1,8 +1,8 @@
 //! The event loop of one thread: connects sessions with sockets and passes events to a
 //! scenario.
 //!
-//! Each turn submits everything that the last one produced to the kernel, waits once, reads the
-//! clock once, and passes on all events. A client has the number of its socket.
+//! Each turn submits everything that the previous one produced to the kernel, waits once, reads the
+//! clock once, and dispatches all events. A client's id is the index of its socket.
 
 pub(crate) mod sources;
 
@@ -21,19 +21,19 @@ use std::time::{Duration, Instant};
 /// Maximum number of connections that are being set up at the same time: below any listen backlog.
 pub(crate) const CONNECTING_MAX: usize = 256;
 
-/// Timeout for the next client to complete its setup. Then the run is given up.
+/// Timeout for the next client to complete its setup, after which the run is aborted.
 pub(crate) const CONNECT_PATIENCE: Duration = Duration::from_secs(10);
 
 /// Maximum number of different reasons in the report.
 const REASONS_MAX: usize = 16;
 
-/// The connection of an event, on which a scenario may call and acknowledge while it handles the
-/// event.
+/// The connection that an event belongs to. A scenario may send calls and acknowledgements on it
+/// while handling the event.
 pub struct Turn<'a> {
     pub client: u32,
     /// Nanoseconds since the start of the run, when the events of this turn were read.
     pub now_ns: u64,
-    /// Time since the sockets were read before: the event may have waited up to so long.
+    /// Time since the previous read of the sockets: an upper bound on how long the event waited.
     pub blind_ns: u64,
     pub session: &'a mut Session,
     pub script: &'a mut Script,
@@ -57,25 +57,25 @@ pub trait Scenario {
     /// An event of one client.
     fn event(&mut self, turn: Turn<'_>, event: Event<'_>);
 
-    /// A client's connection is closed or could not be opened. [`Drive::reopen`] opens it again,
-    /// but not from within this call.
+    /// A client's connection is closed or could not be opened. [`EventLoop::reopen`] opens it
+    /// again, but not from within this call.
     fn lost(&mut self, client: u32, now_ns: u64) {
         let _ = (client, now_ns);
     }
 }
 
-/// The state of a socket that its session does not have.
+/// Socket state that is not part of the session.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct Link {
     connected: bool,
     sending: bool,
     dirty: bool,
     gone: bool,
-    /// The index of its node among the target's.
+    /// The index of its node in the target.
     node: u8,
 }
 
-/// Bytes above TCP, including setups, since the event loop was created.
+/// TCP payload bytes, including connection setup, since the event loop was created.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Traffic {
     pub sent_bytes: u64,
@@ -107,7 +107,7 @@ pub struct Drive {
 }
 
 impl Drive {
-    /// Allocates room for `clients` clients of one module, without connecting them.
+    /// Allocates capacity for `clients` clients of one module, without connecting them.
     pub fn new(target: &Target, module: &str, clients: usize) -> io::Result<Self> {
         // The threads' clients are interleaved over the source addresses.
         let all_clients = clients * target.team.size();
@@ -163,8 +163,7 @@ impl Drive {
         self.engine.ring_count()
     }
 
-    /// Connections that were closed by the server or failed: their number, and how often for each
-    /// reason.
+    /// Connections that were closed by the server or failed: the total, and the count per reason.
     pub fn lost(&self) -> (u64, &BTreeMap<String, u64>) {
         (self.lost_count, &self.lost)
     }
@@ -190,8 +189,8 @@ impl Drive {
         !link.gone && (link.dirty || link.sending)
     }
 
-    /// The longest time between two reads of the sockets since the last call. Responses and
-    /// acknowledgements may have been late by that time through the generator's fault.
+    /// The longest time between two reads of the sockets since the last call. The generator itself
+    /// may have delayed responses and acknowledgements by that much.
     pub fn take_longest_turn_ns(&mut self) -> u64 {
         std::mem::take(&mut self.longest_turn_ns)
     }
@@ -255,9 +254,9 @@ impl Drive {
         self.asked
     }
 
-    /// Opens a lost connection again, with a new session. As in the SDKs, it goes to the next node
-    /// of the target, or to the one that a redirect has named (an IP address and, if known, a gRPC
-    /// port) if the target has it.
+    /// Reopens a lost connection with a new session. As in the SDKs, it connects to the target's
+    /// next node, or to the node that a redirect named (an IP address and, if known, a gRPC port)
+    /// if that belongs to the target.
     pub fn reopen(&mut self, client: u32, redirect: Option<(IpAddr, Option<u16>)>) {
         let at = client as usize;
         let count = self.target.node_count();
@@ -300,7 +299,7 @@ impl Drive {
         let looked_ns = self.now_ns;
         self.engine.wait(wait)?;
         self.now_ns = self.began.elapsed().as_nanos() as u64;
-        // A send completes at once and ends the wait, so the whole turn was work.
+        // A send completes immediately and ends the wait, so the whole turn was busy time.
         let slept = sends == 0 && !wait.is_zero();
         self.blind_ns = if slept { own_ns } else { self.now_ns - looked_ns };
         let mut closing = Vec::new();
@@ -396,7 +395,7 @@ impl Drive {
         });
     }
 
-    /// Closes every connection in order; they do not count as lost.
+    /// Closes every connection gracefully; they do not count as lost.
     pub fn close_all(&mut self) {
         for client in 0..self.links.len() {
             if !std::mem::replace(&mut self.links[client].gone, true) {
@@ -406,8 +405,8 @@ impl Drive {
         (self.ready, self.connecting) = (0, 0);
     }
 
-    /// Closes one connection in order. It does not count as lost and may be opened again. False
-    /// when it was closed already.
+    /// Closes one connection gracefully. It does not count as lost and may be reopened. Returns
+    /// `false` if it was already closed.
     pub fn leave(&mut self, client: u32) -> bool {
         let at = client as usize;
         if std::mem::replace(&mut self.links[at].gone, true) {

@@ -41,7 +41,7 @@ pub enum Event<'a> {
     /// The kernel has accepted the whole buffer given to [`Engine::send`], which is returned for
     /// reuse.
     Sent(Vec<u8>),
-    /// The socket is closed: `None` if the peer closed it in order.
+    /// The socket is closed: `None` if the peer closed it gracefully.
     Lost(Option<io::Error>),
 }
 
@@ -54,7 +54,7 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// Creates enough rings for so many sockets. None is connected yet.
+    /// Creates enough rings for `sockets` sockets. None is connected yet.
     pub fn new(sockets: usize) -> io::Result<Self> {
         require_io_uring()?;
         let nofile = nofile()?;
@@ -136,7 +136,7 @@ impl Engine {
     }
 }
 
-/// Fails with an explanation where this process may not use io_uring.
+/// Fails with an explanation if io_uring is unavailable to this process.
 pub fn require_io_uring() -> io::Result<()> {
     io_uring::IoUring::new(1).map(drop).map_err(|error| {
         let text = format!(
@@ -164,7 +164,7 @@ fn waits_for(rings: &[Ring]) -> io::Result<OwnedFd> {
     if fd < 0 {
         return Err(io::Error::last_os_error());
     }
-    // SAFETY: the descriptor was just made and nobody else owns it.
+    // SAFETY: the descriptor was just created and has no other owner.
     let epoll = unsafe { OwnedFd::from_raw_fd(fd) };
     for ring in rings {
         let mut event = libc::epoll_event { events: libc::EPOLLIN as u32, u64: 0 };

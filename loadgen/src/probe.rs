@@ -1,4 +1,5 @@
-//! CPU time and memory of a process, read from `/proc`. Needs no rights beyond those of its owner.
+//! CPU time and memory of a process, read from `/proc`. Needs no privileges beyond those of the
+//! process's owner.
 
 use std::path::PathBuf;
 use std::{fs, io};
@@ -19,7 +20,7 @@ enum Source {
 }
 
 impl Probe {
-    /// A process by its id. Fails at once when it does not exist.
+    /// A process by its id. Fails immediately if it does not exist.
     pub fn of(pid: u32) -> io::Result<Self> {
         let probe = Self(Source::Folder(format!("/proc/{pid}")));
         let tell = |error| io::Error::other(format!("process {pid}: {error}"));

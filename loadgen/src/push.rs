@@ -1,10 +1,10 @@
-//! Reads from pushes what acknowledgements and latencies need, without decoding the list of
-//! instances.
+//! Extracts from pushes the fields needed for acknowledgements and latencies, without decoding the
+//! instance list.
 
 use crate::drive::Turn;
 use nacre_client::envelope::Envelope;
 
-/// The id's key is searched first in so many bytes at each end: servers write it near one of them.
+/// The id's key is first searched for within this many bytes of each end, where servers write it.
 const NEAR_BYTES: usize = 96;
 
 /// The `requestId` of a push, found by text search instead of JSON parsing. That is safe because
@@ -46,7 +46,7 @@ pub fn number_after(body: &[u8], key: &[u8]) -> Option<u64> {
     std::str::from_utf8(&rest[..digits]).ok()?.parse().ok()
 }
 
-/// Acknowledges any push; false when the connection had no room for the acknowledgement.
+/// Acknowledges any push; `false` if the connection had no capacity for the acknowledgement.
 pub fn acknowledge(turn: &mut Turn<'_>, push: &Envelope<'_>) -> bool {
     turn.acknowledge(push.kind, request_id(push.body).unwrap_or_default())
 }

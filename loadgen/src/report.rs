@@ -1,4 +1,5 @@
-//! The results of a run: a table to read, and one file with all figures and whole histograms.
+//! The results of a run: a human-readable table, and one file with all figures and complete
+//! histograms.
 
 pub mod compare;
 pub mod curve;
@@ -182,7 +183,7 @@ fn table(lines: &[(String, String)]) -> String {
     lines.iter().map(|(label, value)| format!("  {label:width$}  {value}\n")).collect()
 }
 
-/// Adds all intervals up to one histogram.
+/// Merges all intervals into one histogram.
 pub(crate) fn sum(stretches: &[TimeSlice]) -> Histogram<u64> {
     let mut total = latencies();
     for stretch in stretches {

@@ -59,7 +59,7 @@ pub struct Target {
     pub team: Team,
     /// Source addresses to use; if empty, they are chosen automatically.
     pub bind: Vec<IpAddr>,
-    /// How clients encrypt; `None`: in the clear.
+    /// The clients' TLS settings; `None` for plaintext.
     pub tls: Option<Tls>,
     /// The server's process, if CPU and memory are to be measured.
     pub server: Option<Probe>,
@@ -81,13 +81,13 @@ impl Target {
         }
     }
 
-    /// The same with a process to measure.
+    /// Sets the server process to measure.
     #[must_use]
     pub fn watched(self, server: Probe) -> Self {
         Self { server: Some(server), ..self }
     }
 
-    /// An event loop for so many clients of a module.
+    /// Creates an event loop for `clients` clients of a module.
     fn drive(&self, module: &str, clients: usize) -> io::Result<Drive> {
         Drive::new(self, module, clients)
     }
@@ -106,7 +106,7 @@ impl Target {
         ((client + self.team.index()) % self.node_count()) as u8
     }
 
-    /// Fails unless each thread gets at least one of so many things.
+    /// Fails unless `count` items give each thread at least one.
     fn check_divisible(&self, count: usize, what: &str) -> io::Result<()> {
         match self.threads {
             threads if threads <= count.max(1) => Ok(()),
@@ -157,7 +157,7 @@ fn report_lost(drive: &Drive, report: &mut Report) {
     report_losses(lost, reasons, report);
 }
 
-/// The same with explicit counts.
+/// Like [`report_lost`], with explicit counts.
 fn report_losses(lost: u64, reasons: &BTreeMap<String, u64>, report: &mut Report) {
     if lost > 0 {
         report.fault(format!("{lost} connections lost: {reasons:?}"));

@@ -76,7 +76,7 @@ impl Default for Series {
 }
 
 impl Series {
-    /// Drops what was recorded and starts anew; the intervals fit a run of about this length.
+    /// Discards what was recorded and restarts; the intervals fit a run of about this length.
     pub fn begin(&mut self, now_ns: u64, time: Duration) {
         self.total.reset();
         self.live.reset();

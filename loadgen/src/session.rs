@@ -1,10 +1,10 @@
 //! One Nacos client as a state machine: receives bytes, produces events and bytes. No I/O, no
 //! clock.
 //!
-//! The sequence is that of Java 3.1.1: preface, SETTINGS, WINDOW_UPDATE and ServerCheck at once;
+//! The sequence is that of Java 3.1.1: preface, SETTINGS, WINDOW_UPDATE and ServerCheck together;
 //! then the stream with ConnectionSetup; then SetupAck if both sides negotiate abilities, otherwise
-//! HealthCheck until the server knows the connection. Header blocks are Java's too: literals in the
-//! first call, later one byte per field.
+//! HealthCheck until the server has registered the connection. Header blocks are Java's too:
+//! literals in the first call, later one byte per field.
 //!
 //! Invariants: at most one message per call is buffered, nothing is sent beyond the peer's windows,
 //! and an idle session holds no buffer.
@@ -32,7 +32,7 @@ const WINDOW_BYTES_INITIAL: u32 = 65_535;
 /// Maximum of unsent bytes per connection; beyond it no call can start.
 const OUT_BYTES_MAX: usize = 256 << 10;
 
-/// Tags from here on belong to the session's own calls.
+/// Tags from this value on are reserved for the session's internal calls.
 const TAG_OWN: u32 = u32::MAX - 2;
 const TAG_SERVER_CHECK: u32 = TAG_OWN + 1;
 const TAG_PROBE: u32 = TAG_OWN + 2;
@@ -64,7 +64,7 @@ pub enum Fault {
     GoAway(u32),
     /// The bytes are not valid HTTP/2, gRPC or `Payload`.
     Malformed(&'static str),
-    /// The server refused the setup.
+    /// The server rejected the setup.
     Refused(i32),
 }
 
@@ -86,7 +86,7 @@ enum Phase {
     Checking,
     /// ConnectionSetup is sent; waiting for SetupAck.
     Negotiating,
-    /// ConnectionSetup is sent; HealthChecks test whether the server knows the connection.
+    /// ConnectionSetup is sent; HealthChecks test whether the server has registered the connection.
     Probing,
     Ready,
 }
@@ -115,7 +115,7 @@ pub struct Session {
     phase: Phase,
     /// Whether the first unary header block, which has the literals, was sent.
     introduced: bool,
-    /// Whether header blocks do without the dynamic table, because the peer has none.
+    /// Whether header blocks avoid the dynamic table, because the peer has none.
     plain: bool,
     /// A table size to announce in the next header block.
     table_update: Option<u32>,
@@ -136,12 +136,12 @@ pub struct Session {
     out: Vec<u8>,
 }
 
-/// A run may have a million sessions. With its socket, known lists and table entries a client takes
-/// less than 1 KiB.
+/// A run may have a million sessions. With its socket, cached lists and table entries a client
+/// takes less than 1 KiB.
 const _: () = assert!(size_of::<Session>() <= 240 && size_of::<Call>() <= 48);
 
 impl Session {
-    /// A new connection; its first bytes can be taken at once.
+    /// A new connection; its first bytes are available immediately.
     pub fn new(script: &mut Script) -> Self {
         let mut session = Self {
             phase: Phase::Checking,
@@ -199,8 +199,8 @@ impl Session {
         std::mem::take(&mut self.out)
     }
 
-    /// Starts a call with a complete gRPC message. Returns false, without any effect, when the
-    /// windows, the peer's stream limit or our own buffer have no room at the moment.
+    /// Starts a call with a complete gRPC message. Returns false, without any effect, if flow
+    /// control, the peer's stream limit or the output buffer does not allow it now.
     #[must_use]
     pub fn call(&mut self, script: &mut Script, message: &[u8], tag: u32, intended: u64) -> bool {
         debug_assert!(tag < TAG_OWN);
@@ -279,7 +279,7 @@ impl Session {
     }
 
     /// Acknowledges a push as Java does: with the `Response` of its type and its `requestId`. False
-    /// when the stream's window has no room, which a correct server never causes.
+    /// if the stream's window is exhausted, which a correct server never causes.
     pub fn acknowledge(&mut self, script: &mut Script, push_kind: &str, request_id: &str) -> bool {
         self.reserve_output(script);
         let message = script.ack(push_kind, request_id);

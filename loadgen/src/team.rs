@@ -25,7 +25,7 @@ struct Shared {
     failed: AtomicBool,
 }
 
-/// Releases the other threads when one ends, also by a panic.
+/// Releases the other threads when one ends, even by a panic.
 struct Exit<'a> {
     team: &'a Team,
     succeeded: bool,
@@ -46,7 +46,7 @@ impl Team {
         Self { index: 0, shared: Arc::new(shared) }
     }
 
-    /// Runs `work` on so many threads. Returns their results in order, or the error that ended the
+    /// Runs `work` on `size` threads. Returns their results in order, or the error that ended the
     /// run.
     pub fn run<T: Send>(
         size: usize,
@@ -69,7 +69,7 @@ impl Team {
             }
             results
         });
-        // A stable sort: the errors of threads that only followed another one come last.
+        // A stable sort: the errors of threads that only aborted because of another one come last.
         results.sort_by_key(|it| it.as_ref().is_err_and(|error| error.kind() == ABORTED));
         results.into_iter().collect()
     }

@@ -1,7 +1,6 @@
 //! TLS between the sockets and sessions of a target.
 //!
-//! Each connection is that of a client who was never there before, so that each one costs the
-//! server a whole handshake.
+//! Session resumption is disabled, so that each connection costs the server a full handshake.
 
 use rustls::client::Resumption;
 use rustls::crypto::ring;
@@ -16,7 +15,7 @@ use std::sync::Arc;
 /// The name of HTTP/2 in ALPN.
 const ALPN_HTTP2: &[u8] = b"h2";
 
-/// How clients of one server encrypt.
+/// The TLS client settings for one server.
 #[derive(Debug, Clone)]
 pub struct Tls {
     config: Arc<ClientConfig>,
@@ -24,8 +23,8 @@ pub struct Tls {
 }
 
 impl Tls {
-    /// Connects only to a server that has this address in a certificate by one of the authorities
-    /// in a PEM file.
+    /// Requires the server's certificate to be valid for `server` and signed by a CA in the PEM
+    /// file.
     pub fn trusting(authorities: &Path, server: IpAddr) -> io::Result<Self> {
         let wrong = |why: String| io::Error::other(format!("{}: {why}", authorities.display()));
         let mut roots = RootCertStore::empty();
@@ -52,17 +51,17 @@ impl Tls {
         let server = other_node.map_or_else(|| self.server.clone(), ServerName::from);
         let connection = ClientConnection::new(self.config.clone(), server);
         let mut connection = connection.expect("these rules are fine for every connection");
-        // Sessions limit what they send.
+        // Sessions limit their own output.
         connection.set_buffer_limit(None);
         connection
     }
 }
 
-/// What lies between sockets and sessions, by client: nothing, if the target speaks in the clear.
+/// The TLS state of each client. Passes bytes through unchanged for a plaintext target.
 pub(crate) struct Layer {
     tls: Option<Tls>,
     connections: Vec<ClientConnection>,
-    /// Decrypted bytes, so that each receive needs no memory of its own.
+    /// A reusable buffer for decrypted bytes, so that a receive does not allocate.
     opened: Vec<u8>,
 }
 
@@ -72,8 +71,8 @@ impl Layer {
         Self { tls, connections: Vec::with_capacity(clients), opened: Vec::new() }
     }
 
-    /// Begins a connection: of the next client, or again of one who had one. `other_node` is
-    /// the address that the certificate must have, if not that of the first node.
+    /// Starts a TLS connection for a new or reconnecting client. `other_node` is the address that
+    /// the certificate must have, if not that of the first node.
     pub(crate) fn begin(&mut self, client: usize, other_node: Option<IpAddr>) {
         let Some(tls) = &self.tls else { return };
         match self.connections.get_mut(client) {
@@ -82,12 +81,12 @@ impl Layer {
         }
     }
 
-    /// Whether TLS itself has something to say.
+    /// Whether TLS has records to send.
     pub(crate) fn has_output(&self, client: u32) -> bool {
         self.connections.get(client as usize).is_some_and(|connection| connection.wants_write())
     }
 
-    /// Turns what a session sends into what its socket sends: maybe nothing yet.
+    /// Encrypts a session's output. The result may be empty during the handshake.
     pub(crate) fn seal(&mut self, client: u32, mut output: Vec<u8>) -> Vec<u8> {
         let Some(connection) = self.connections.get_mut(client as usize) else { return output };
         connection.writer().write_all(&output).expect("it has no limit");
@@ -98,7 +97,7 @@ impl Layer {
         output
     }
 
-    /// Turns what a socket has received into what its session receives.
+    /// Decrypts received bytes for the session.
     pub(crate) fn open<'a>(&'a mut self, client: u32, bytes: &'a [u8]) -> io::Result<&'a [u8]> {
         let Some(connection) = self.connections.get_mut(client as usize) else { return Ok(bytes) };
         let mut rest = bytes;

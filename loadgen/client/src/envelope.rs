@@ -104,7 +104,7 @@ pub fn encode(
     put_field(ANY_VALUE, body, out);
 }
 
-/// Reads one `Payload`. Skips unknown fields; of repeated scalars the last counts.
+/// Reads one `Payload`. Skips unknown fields; of repeated scalars the last wins.
 pub fn decode(bytes: &[u8]) -> Result<Envelope<'_>, EnvelopeError> {
     let mut envelope = Envelope::default();
     let mut fields = Fields(bytes);

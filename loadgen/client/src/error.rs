@@ -18,7 +18,7 @@ pub enum ClientError {
     Refused { kind: String, result_code: i32, error_code: i32, message: String },
     /// A response of another type than the request's.
     WrongKind { wanted: &'static str, got: String },
-    /// A successful response without the member that it exists for.
+    /// A successful response without its required member.
     Missing(&'static str),
     /// The response is not a valid `Payload`.
     Envelope(EnvelopeError),
@@ -27,7 +27,7 @@ pub enum ClientError {
 }
 
 impl ClientError {
-    /// The Nacos `errorCode` if the server refused the request.
+    /// The Nacos `errorCode` if the server rejected the request.
     pub fn error_code(&self) -> Option<i32> {
         match self {
             Self::Refused { error_code, .. } => Some(*error_code),

@@ -92,7 +92,7 @@ impl Profile {
         }
     }
 
-    /// The same without an ability table, like Go 2.3.2 and old clients.
+    /// This profile without an ability table, like Go 2.3.2 and old clients.
     pub fn without_abilities(mut self) -> Self {
         self.ability_table = None;
         self

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 const STREAM: u32 = 1;
-/// What the server may send before it must wait. No test reads more.
+/// The flow-control window offered to the server. No test reads more.
 const WINDOW_BYTES: u32 = 1 << 30;
 /// The byte for compression and the length before each message.
 const PREFIX_BYTES: usize = 5;
@@ -76,7 +76,7 @@ impl<R: Message + Default> Messages<R> {
         }
     }
 
-    /// Says that no further message comes.
+    /// Half-closes the stream.
     pub fn end(&mut self) -> Result<(), RawError> {
         self.peer.send_frame(kind::DATA, flag::END_STREAM, STREAM, &[])
     }

@@ -201,7 +201,7 @@ impl RawPeer {
         }
     }
 
-    /// Reads frames until one satisfies `wanted`. Answers PINGs and drops all other frames.
+    /// Reads frames until one satisfies `wanted`. Acknowledges PINGs and drops all other frames.
     pub fn expect(
         &mut self,
         timeout: Duration,
@@ -301,7 +301,7 @@ pub fn header_block(path: &str) -> Vec<u8> {
     header_block_with(path, &[])
 }
 
-/// The same with further fields at the end.
+/// Like [`header_block`], with further fields at the end.
 pub fn header_block_with(path: &str, more: &[(&str, &str)]) -> Vec<u8> {
     let mut block = Vec::new();
     let fields = [

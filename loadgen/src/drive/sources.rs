@@ -14,8 +14,8 @@ pub(crate) struct Sources {
 }
 
 impl Sources {
-    /// Distributes clients evenly over the given addresses. If none are given, few clients need
-    /// none; for many clients addresses are chosen only if the target is on loopback.
+    /// Distributes clients evenly over the `bind` addresses. Without any, addresses are generated
+    /// only if one source has too few ports and the target is on loopback.
     pub(crate) fn new(target: IpAddr, clients: usize, bind: &[IpAddr]) -> Self {
         let address = |ip: IpAddr| Address::from(SocketAddr::new(ip, 0));
         if !bind.is_empty() {
@@ -37,7 +37,7 @@ impl Sources {
     }
 }
 
-/// The kernel searches for a free port one by one, first among every second port of the range. When
+/// The kernel searches for a free port linearly, first among every second port of the range. When
 /// that half is full, each connect tries thousands of ports. So only a third of the range is used.
 fn clients_per_source() -> usize {
     let text = std::fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range");

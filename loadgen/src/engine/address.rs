@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-/// `sockaddr_in` or `sockaddr_in6`; the family field tells which.
+/// `sockaddr_in` or `sockaddr_in6`, depending on the family field.
 #[derive(Clone, Copy)]
 pub union Address {
     family: libc::sa_family_t,

@@ -6,7 +6,7 @@ use std::alloc::{Layout, alloc_zeroed, dealloc, handle_alloc_error};
 use std::io;
 use std::sync::atomic::{AtomicU16, Ordering};
 
-/// Buffers per ring. A turn uses a few hundred at most; more would only cool the cache.
+/// Buffers per ring. A turn uses a few hundred at most; more would only hurt cache locality.
 pub(super) const COUNT: u16 = 1_024;
 
 /// Bytes per buffer: enough for several responses, or for one push of ten instances.
@@ -29,7 +29,7 @@ pub(super) struct Buffers {
 impl Buffers {
     /// Allocates the buffers without registering them.
     pub(super) fn new() -> Self {
-        // SAFETY: both layouts have a size; failure is handled.
+        // SAFETY: both layouts have a non-zero size; failure is handled.
         let (entries, memory) =
             unsafe { (alloc_zeroed(ring_layout()), alloc_zeroed(memory_layout())) };
         if entries.is_null() || memory.is_null() {

@@ -1,4 +1,4 @@
-//! Ctrl-C ends the run early with a report; a second one ends the process at once.
+//! Ctrl-C ends the run early with a report; a second one ends the process immediately.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};

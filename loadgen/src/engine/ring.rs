@@ -43,17 +43,16 @@ struct Slot {
     sent: u32,
     /// Incremented with each use, so that a late completion of a previous use is recognized.
     generation: u16,
-    /// Entries whose completion is still missing: connect, receive, send, close. A slot is reused
-    /// only when this is zero, so that no address, buffer or close of the previous use affects the
-    /// next one.
+    /// Outstanding operations: connect, receive, send, close. A slot is reused only when this is
+    /// zero, so that no address, buffer or close of the previous use affects the next one.
     owed: u8,
     open: bool,
-    /// A connect is requested and starts as soon as no completion is missing; its addresses are
+    /// A connect is requested and starts as soon as no operation is outstanding; its addresses are
     /// stored.
     waiting: bool,
 }
 
-/// A run may have a million of them.
+/// A run may have a million slots.
 const _: () = assert!(size_of::<Slot>() <= 48);
 
 pub(super) struct Ring {
@@ -102,7 +101,7 @@ impl Ring {
         self.uring.as_raw_fd()
     }
 
-    /// Ends the next wait when this descriptor is readable, which stands for all other rings.
+    /// Ends the next wait when `others`, the epoll descriptor of all other rings, is readable.
     pub(super) fn hear(&mut self, others: RawFd) {
         if !std::mem::replace(&mut self.hears_others, true) {
             let poll = opcode::PollAdd::new(Fd(others), libc::POLLIN as u32).build();
@@ -403,6 +402,6 @@ impl Ring {
 }
 
 fn is_linked(entry: &Entry) -> bool {
-    // Of a chain, all steps but the last are `Prepare`.
+    // All steps of a chain except the last are `Prepare`.
     entry.get_user_data() >> 56 == Job::Prepare as u64
 }

@@ -1,9 +1,9 @@
 //! Compares old runs with new ones: ratios, and whether they exceed the spread of the runs.
 //!
 //! Runs of one scenario and workload are repeats of each other. A ratio is that of the geometric
-//! means. Its spread is a 99 % Student interval on the logarithms of the repeats; 99 % because a
-//! table makes many comparisons at once. If a side has a single run, its time intervals replace the
-//! repeats, and the spread is at least what repeats have been seen to differ by.
+//! means. Its spread is a 99 % Student's t confidence interval on the logarithms of the repeats; 99
+//! % because a table makes many comparisons at once. If a side has a single run, its time intervals
+//! replace the repeats, and the spread is at least the observed difference between repeats.
 
 use super::file::Run;
 use super::{QUANTILES, human_ns, sum};
@@ -30,8 +30,8 @@ const STUDENT: [f64; 30] = [
 /// Beyond the table the quantile hardly changes.
 const STUDENT_MANY: f64 = 2.704;
 
-/// Name endings of the figures that are compared, and whether more is better. That is so only for
-/// rates.
+/// Name suffixes of the figures that are compared, and whether higher is better (true only for
+/// rates).
 const FIGURES: [(&str, bool); 4] = [
     ("_per_s", true),
     ("_bytes_per_client", false),
@@ -44,7 +44,7 @@ const FIGURES: [(&str, bool); 4] = [
 pub struct Verdict {
     /// The table.
     pub text: String,
-    /// The number of lines that are worse by more than allowed.
+    /// The number of lines that regressed by more than allowed.
     pub worse: usize,
     /// How many figures both sides have.
     compared: usize,
@@ -240,7 +240,7 @@ mod tests {
         report.series("latency", "latency", &series);
         report.figure("requests_per_s", 1e9 / ns as f64, "r", String::new());
         // Tests run in parallel and create runs of equal parameters, so each file gets its own
-        // folder.
+        // directory.
         static FOLDERS: AtomicU64 = AtomicU64::new(0);
         let number = FOLDERS.fetch_add(1, Ordering::Relaxed);
         let name = format!("nacre-compare-{}-{number}", std::process::id());

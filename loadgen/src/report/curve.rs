@@ -34,7 +34,7 @@ struct Curve<'a> {
     name: String,
     /// All repeats together.
     total: Histogram<u64>,
-    /// Only of the first run: overlaid repeats would be unreadable.
+    /// From the first run only: overlaid repeats would be unreadable.
     stretches: &'a [TimeSlice],
     colour: &'static str,
     dashes: &'static str,

@@ -25,14 +25,14 @@ const NS_PER_MS: f64 = 1e6;
 /// The extension of result files.
 pub const EXTENSION: &str = "hlog";
 
-/// Maximum depth of nested folders: a release, its lines.
+/// Maximum depth of nested result directories.
 const DEPTH_MAX: usize = 3;
 
 /// Maximum size of a result file.
 const FILE_BYTES_MAX: u64 = 256 << 20;
 
 impl Report {
-    /// Writes `FOLDER/NAME.hlog`.
+    /// Writes `DIR/NAME.hlog`.
     pub fn write(&self, folder: &Path, name: &str) -> io::Result<PathBuf> {
         fs::create_dir_all(folder)?;
         let path = folder.join(format!("{name}.{EXTENSION}"));
@@ -85,7 +85,7 @@ fn context() -> Value {
     })
 }
 
-/// A result file that was read.
+/// A parsed result file.
 #[derive(Debug)]
 pub struct Run {
     pub path: PathBuf,
@@ -142,7 +142,7 @@ impl Run {
         })
     }
 
-    /// Reads all result files among the given files and folders, ordered by name.
+    /// Reads all result files among the given files and directories, ordered by name.
     pub fn read_all(paths: &[PathBuf]) -> io::Result<Vec<Self>> {
         let mut files = Vec::new();
         for path in paths {
@@ -191,7 +191,7 @@ impl Run {
     }
 }
 
-/// Collects the result files of a folder and its subfolders, sorted.
+/// Collects the result files of a directory and its subdirectories, sorted.
 fn collect(folder: &Path, depth: usize, files: &mut Vec<PathBuf>) -> io::Result<()> {
     let entries = fs::read_dir(folder)?.map(|entry| Ok(entry?.path()));
     let mut paths = entries.collect::<io::Result<Vec<PathBuf>>>()?;

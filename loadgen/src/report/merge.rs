@@ -107,7 +107,7 @@ mod tests {
     use super::*;
     use crate::series::Series;
 
-    /// A thread that made so many requests while the server used 1,000 µs of CPU.
+    /// The report of a thread that made `requests` requests while the server used 1,000 µs of CPU.
     fn part(requests: u64, latency_ns: u64, busy: f64) -> Report {
         let mut report = Report::new("nacre", "test", "x".into());
         report.count("pushes", requests, "pushes");

@@ -1,5 +1,5 @@
-//! `closes`: opens and closes connections beside clients that stay, then checks what the kernel
-//! still holds of the closed ones.
+//! `closes`: opens and closes connections while idle clients stay connected, then checks which
+//! resources of the closed ones the kernel still holds.
 //!
 //! Half of them are closed by the client first, half by the server, which gets no HTTP/2 preface
 //! from them. They are ordinary sockets and not those of the generator's io_uring engine, so if
@@ -21,11 +21,11 @@ use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Connections that are open at the same time, besides those that stay: the usual limit of 1,024
-/// files per process has room for them.
+/// Connections that are open concurrently, besides the idle ones. They fit within the usual limit
+/// of 1,024 files per process.
 const AT_ONCE: usize = 64;
 
-/// After so many connections that the server did not close, the client closes all further ones. A
+/// After this many connections that the server did not close, the client closes all further ones. A
 /// server that closes none would otherwise cost the whole timeout each time.
 const UNCLOSED_MAX: u64 = 32;
 
@@ -111,7 +111,7 @@ impl Visits<'_> {
         Ok(())
     }
 
-    /// Opens so many connections and waits for the end of each.
+    /// Opens `count` connections and waits until each has ended.
     fn some(&mut self, count: usize) -> Result<(), RawError> {
         let deadline = clock::now() + self.plan.patience;
         let mut greeted = Vec::with_capacity(count);
@@ -160,12 +160,13 @@ impl Visits<'_> {
     }
 }
 
-/// Whether more is held than before, so that it is worth waiting for the kernel to release it.
+/// Whether more resources are in use than before, so that it is worth waiting for the kernel to
+/// release them.
 fn is_more(plan: &Plan, before: &Held, after: &Held) -> bool {
     after.sockets() > before.sockets() || (plan.alone && after.files > before.files + FILES_SPARE)
 }
 
-/// Compares what is held after the last connection with what was held before the first.
+/// Compares the resource usage after the last connection with that before the first.
 fn judge(plan: &Plan, before: &Held, after: &Held, report: &mut Report) {
     let kept = after.sockets().saturating_sub(before.sockets());
     report.count("sockets_kept", kept, "server's sockets kept");

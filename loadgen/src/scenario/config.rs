@@ -37,7 +37,7 @@ const WORK_PER_LOOK: usize = 8;
 /// that the generator was the bottleneck.
 const BLIND_MAX: f64 = 0.1;
 
-/// Maximum number of publishes, queries or keep-alives to begin per turn.
+/// Maximum number of publishes, queries or keep-alives to start per turn.
 const BEGUN_PER_TURN: usize = 1_024;
 
 /// Calls in progress while configs are created and removed.
@@ -90,7 +90,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     );
     target.check_divisible(plan.clients, "clients")?;
     target.check_divisible(plan.configs / plan.each.max(1), "sets of configs")?;
-    // Each thread has configs of its own, with as many listeners each as in a single thread.
+    // Each thread has its own configs, with as many listeners each as in a single-threaded run.
     target.in_threads("config", workload, |target, report| {
         let team = &target.team;
         let plan = Plan {
@@ -146,7 +146,7 @@ struct Readers<'a> {
     publishes: Schedule,
     looks: Schedule,
     keepalives: Schedule,
-    /// Finished calls of [`Readers::all`], and the tag by which they are recognized: responses to
+    /// Finished calls of [`ConfigClients::for_all`], and the tag that identifies them: responses to
     /// earlier publishes may arrive during the removal.
     ended: usize,
     counted: u32,
@@ -301,7 +301,7 @@ impl<'a> Readers<'a> {
         Ok(())
     }
 
-    /// Begins what is due, and returns when the next call is due.
+    /// Starts the calls that are due, and returns when the next one is due.
     fn begin_due(&mut self, drive: &mut Drive) -> u64 {
         let now_ns = drive.now_ns();
         for _ in 0..BEGUN_PER_TURN {

@@ -60,7 +60,7 @@ impl Costs {
         ns / (self.at_ns - before.at_ns).max(1) as f64
     }
 
-    /// Reports the rate, the CPU time of both sides and the latency of so many requests since
+    /// Reports the rate, the CPU time of both sides and the latency of `done` requests since
     /// `before`.
     pub(super) fn report_requests(
         &self,
@@ -108,7 +108,7 @@ impl Costs {
         report.figure("server_resident_bytes", resident, "server resident", text);
     }
 
-    /// Reports the current resident memory under a name of its own.
+    /// Reports the server's resident memory after the clients have closed.
     pub(super) fn report_left(&self, report: &mut Report) {
         if self.watched {
             let left = self.server_resident as f64;
@@ -121,7 +121,7 @@ impl Costs {
         }
     }
 
-    /// Reports by how much each client has increased the memory of both sides since `before`.
+    /// Reports the memory growth per client of both sides since `before`.
     pub(super) fn report_memory(&self, before: &Self, clients: usize, report: &mut Report) {
         if clients == 0 {
             return;

@@ -1,11 +1,12 @@
-//! Many complete clients: the common part of `fleet`, `churn`, `reconnect`, `node-loss`, `mixed`.
+//! A crowd of full naming clients: the common part of `fleet`, `churn`, `reconnect`, `node-loss`,
+//! `mixed`.
 //!
 //! Each client sets up its connection, registers its instances, subscribes to its services, sends
 //! keep-alives and acknowledges pushes. It is complete when all its registrations and subscriptions
-//! have been confirmed. Then single clients change metadata on a fixed schedule. Latency counts
+//! have been confirmed. Then individual clients change metadata on a fixed schedule. Latency counts
 //! from the time when a change was due until every subscriber has received it. At the end every
-//! client must have the correct lists. With [`Redo`], clients that lose their connection return as
-//! the SDKs do.
+//! client must have the correct lists. With [`Redo`], clients that lose their connection reconnect
+//! as the SDKs do.
 
 pub(super) mod mix;
 pub(super) mod redo;
@@ -32,17 +33,18 @@ use std::io;
 use std::time::Duration;
 use truth::{Glances, Truth, Way};
 
-/// Maximum number of calls of one kind to begin per turn, so that a delay is not followed by one
+/// Maximum number of calls of one kind to start per turn, so that a delay is not followed by one
 /// large burst.
 const BEGUN_PER_TURN: usize = 4_096;
 
 /// Maximum wait of a turn while clients set up.
 const GROW_TURN_NS: u64 = 10_000_000;
 
-/// How many clients are tried for a change when their services still distribute the last one.
+/// How many clients are tried for a change while their services are still distributing the previous
+/// one.
 const CHANGERS_TRIED: u64 = 8;
 
-/// In a longer turn acknowledgements were so late that the server may have pushed again.
+/// A turn longer than this delays acknowledgements so much that the server may push again.
 const LATE_TURN_NS: u64 = 400_000_000;
 
 /// The low byte of a tag is the kind of call; the rest is the index among the client's
@@ -141,17 +143,17 @@ impl Crowd {
         }
     }
 
-    /// Connects clients until so many are complete. They send keep-alives from the start. Ctrl-C
+    /// Connects clients until `until` are complete. They send keep-alives from the start. Ctrl-C
     /// ends it early.
     pub(super) fn grow(&mut self, until: usize, drive: &mut Drive) -> io::Result<()> {
         self.asked = until;
-        // Each client has a fixed place in the period. Clients that are not connected yet are
+        // Each client has a fixed offset in the period. Clients that are not connected yet are
         // skipped.
         self.keepalives = Schedule::new(self.habits.keepalive, until, drive.now_ns());
         let mut progress =
             Progress::new("clients", self.whole as u64, until as u64, drive.now_ns());
         let mut moved = ((0, 0, 0), drive.now_ns());
-        // Clients that fail over are not given up.
+        // Clients that fail over do not count as lost.
         let returns = self.redo.is_some();
         let given_up = |drive: &Drive| if returns { 0 } else { drive.lost().0 };
         while self.whole + given_up(drive) as usize + (self.failed as usize) < until {
@@ -229,14 +231,14 @@ impl Crowd {
         drive.ready() > 0 || self.redo.is_some()
     }
 
-    /// One turn: begins what is due, then waits until the next call is due, but not beyond
-    /// `until_ns`.
+    /// One turn: starts the calls that are due, then waits until the next one is due, but not
+    /// beyond `until_ns`.
     pub(super) fn turn(&mut self, until_ns: u64, drive: &mut Drive) -> io::Result<()> {
         let wake_ns = until_ns.min(self.begin_due(drive));
         drive.turn(Duration::from_nanos(wake_ns.saturating_sub(drive.now_ns())), self)
     }
 
-    /// Begins everything that is due, and returns when the next call is due.
+    /// Starts all calls that are due, and returns when the next one is due.
     pub(super) fn begin_due(&mut self, drive: &mut Drive) -> u64 {
         let mut wake_ns = self.keep_alive(drive).min(self.change(drive));
         if let Some(mut redo) = self.redo.take() {
@@ -250,7 +252,7 @@ impl Crowd {
         wake_ns
     }
 
-    /// Begins the HealthChecks that are due, and returns when the next one is.
+    /// Starts the HealthChecks that are due, and returns when the next one is due.
     fn keep_alive(&mut self, drive: &mut Drive) -> u64 {
         for _ in 0..BEGUN_PER_TURN {
             let Some((number, intended_ns)) = self.keepalives.next(drive.now_ns()) else { break };
@@ -261,7 +263,7 @@ impl Crowd {
         self.keepalives.due_ns()
     }
 
-    /// Begins the changes that are due, and returns when the next one is.
+    /// Starts the changes that are due, and returns when the next one is due.
     fn change(&mut self, drive: &mut Drive) -> u64 {
         for _ in 0..BEGUN_PER_TURN {
             let Some((number, intended_ns)) = self.changes.next(drive.now_ns()) else { break };
@@ -315,7 +317,7 @@ impl Crowd {
         Some((message, TAG_SUBSCRIBE))
     }
 
-    /// Handles the confirmation of a step: begins the next one, or counts the client as complete.
+    /// Handles the confirmation of a step: starts the next one, or counts the client as complete.
     fn stepped(&mut self, turn: &mut Turn<'_>) {
         let client = turn.client;
         self.steps[client as usize] += 1;
@@ -432,7 +434,7 @@ impl Crowd {
     }
 }
 
-/// A stride that has no common divisor with `of`, so that it reaches every index once per round.
+/// A stride that is coprime to `count`, so that it reaches every index once per round.
 fn stride(of: u64) -> u64 {
     let common = |mut a: u64, mut b: u64| {
         while b > 0 {

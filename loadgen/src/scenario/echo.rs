@@ -49,7 +49,7 @@ struct Line {
     sending: bool,
     dirty: bool,
     gone: bool,
-    /// Requests in the next batch: the last ones of `begun_ns`.
+    /// Requests in the next batch: the last ones of `started_ns`.
     owed: usize,
     /// Received bytes of an incomplete response.
     partial: usize,
@@ -184,7 +184,7 @@ impl Echo {
         Ok(())
     }
 
-    /// Begins no more requests and waits for the missing responses.
+    /// Stops starting requests and waits for the outstanding responses.
     fn drain(&mut self) -> io::Result<()> {
         self.load.stopping = true;
         let end_ns = self.now_ns + DRAIN.as_nanos() as u64;
@@ -264,7 +264,7 @@ impl Load {
         Ok(())
     }
 
-    /// Counts the responses in received bytes. Each one begins the next request.
+    /// Counts the responses in received bytes. Each one starts the next request.
     fn received(&mut self, at: u32, bytes: usize, now_ns: u64) -> Result<(), String> {
         let line = &mut self.lines[at as usize];
         if bytes > line.expected_bytes(self.answer_bytes) {

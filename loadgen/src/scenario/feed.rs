@@ -33,7 +33,7 @@ pub fn service_number(name: &str) -> Option<usize> {
     name.get(name.len().checked_sub(SERVICE_DIGITS)?..)?.parse().ok()
 }
 
-/// The `number`-th instance of a run, with approximately so many bytes of metadata.
+/// The `number`-th instance of a run, with about `metadata_bytes` of metadata.
 pub fn instance(number: usize, sequence: u64, metadata_bytes: usize) -> Instance {
     let [_, b, c, d] = (number as u32).to_be_bytes();
     let mut metadata = Map::from([(SEQUENCE_KEY.to_owned(), sequence_text(sequence))]);
@@ -72,7 +72,7 @@ pub fn register(run: &str, service: usize, instance: Instance) -> InstanceReques
 pub enum Feed {
     /// The same messages in rotation, independent of the client.
     Cycle(Vec<Vec<u8>>),
-    /// Each client registers its own services in turn.
+    /// Each client registers its own services, round-robin.
     Register(Register),
 }
 
@@ -88,13 +88,13 @@ pub struct Register {
 }
 
 impl Register {
-    /// Registrations of so many services that are distributed over so many clients.
+    /// Registrations of `services` services, distributed over `clients` clients.
     pub fn new(run: &str, services: usize, clients: usize) -> Self {
         let message = Script::message(&register(run, 0, instance(0, 0, 0)));
         Self::from_template(message, &service_name(run, 0), services, clients)
     }
 
-    /// Publishes of so many configs that are distributed over so many clients.
+    /// Publishes of `configs` configs, distributed over `clients` clients.
     pub fn publishes(run: &str, configs: usize, clients: usize, content_bytes: usize) -> Self {
         let padding = "x".repeat(content_bytes.saturating_sub(SEQUENCE_DIGITS));
         let message = wire::publish(run, 0, sequence_text(0) + &padding);

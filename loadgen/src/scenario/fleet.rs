@@ -1,6 +1,6 @@
-//! `fleet`: many complete clients with one instance and one subscription each. They are held with
-//! keep-alives while one after the other changes. At the end every client must have the correct
-//! list.
+//! `fleet`: many full clients with one instance and one subscription each. They stay connected with
+//! keep-alives and change their metadata one after another. At the end every client must have the
+//! correct list.
 
 use super::Target;
 use super::crowd::CrowdSettings;

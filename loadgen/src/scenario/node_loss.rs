@@ -20,7 +20,7 @@ const TURN_NS: u64 = 100_000_000;
 #[derive(Debug, Clone)]
 pub struct Plan {
     /// Its `hold` is the time for which the lists are still checked after the last client has
-    /// returned.
+    /// recovered.
     pub fleet: fleet::Plan,
     /// Created when all clients have complete lists: a node may then be stopped.
     pub ready_file: Option<PathBuf>,
@@ -30,7 +30,7 @@ pub struct Plan {
     pub redo: Duration,
 }
 
-/// Connects the clients, waits for the loss of a node and for their return, and reports.
+/// Connects the clients, waits for the loss of a node and for their recovery, and reports.
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     if target.other_nodes.is_empty() {
         return Err(io::Error::other("node-loss needs several addresses in --target"));
@@ -41,7 +41,8 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         let mut gathered = stay::gather(fleet.habits(), &fleet.stay(), target, report)?;
         prepare(&mut gathered, plan, target, report)?;
         follow(&mut gathered, plan, report)?;
-        // The end of one thread's clients must not load the cluster while another one measures.
+        // One thread's clients must not disconnect, and so load the cluster, while another thread
+        // is measuring.
         gathered.crowd.barrier(&target.team, &mut gathered.drive)?;
         report_failover(&mut gathered, report);
         gathered.finish(report)
@@ -76,7 +77,7 @@ fn prepare(
     Ok(())
 }
 
-/// Runs until all disconnected clients have returned and the hold time has passed.
+/// Runs until all disconnected clients have recovered and the hold time has passed.
 fn follow(
     Gathered { crowd, drive }: &mut Gathered,
     plan: &Plan,
@@ -91,7 +92,7 @@ fn follow(
         }
         crowd.turn(drive.now_ns() + TURN_NS, drive)?;
     }
-    // The generator's load counts only until the clients have returned.
+    // The generator's load counts only until the clients have recovered.
     let (before, mut after) = (Costs::now(None, drive)?, None);
     let mut progress = Progress::new("clients", 0, crowd.clients() as u64, before.at_ns);
     loop {

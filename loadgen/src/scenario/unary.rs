@@ -1,8 +1,8 @@
 //! `unary`: one kind of request in a closed or open loop; every response is checked.
 //!
-//! Closed loop: a fixed number of calls is always in progress. Open loop: calls begin on a
-//! schedule, independent of the server, and latency counts from the scheduled time, so that delays
-//! are measured in full.
+//! Closed loop: a fixed number of calls is always in progress. Open loop: calls start on a
+//! schedule, independent of the server, and latency counts from the scheduled time, which avoids
+//! coordinated omission.
 
 mod etcd;
 mod h2;

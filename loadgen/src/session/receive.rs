@@ -19,7 +19,7 @@ const MESSAGE_BYTES_MAX: usize = 10 << 20;
 /// The window of a response's stream is returned in steps of this size.
 const LONG_ANSWER_BYTES: usize = 256 << 10;
 
-/// Receives the events.
+/// The callback that receives events.
 type Each<'a> = &'a mut dyn FnMut(&mut Session, &mut Script, Event<'_>);
 
 impl Session {
@@ -351,8 +351,8 @@ impl Session {
         Ok(())
     }
 
-    /// Handles responses to the session's own calls: ServerCheck, and the HealthChecks that probe a
-    /// server that does not negotiate.
+    /// Handles responses to the session's internal calls: ServerCheck, and the HealthChecks that
+    /// probe a server that does not negotiate.
     fn own_answer(
         &mut self,
         tag: u32,

@@ -1,4 +1,4 @@
-//! Tests of `closes`: a server that releases closed connections, and one that keeps them.
+//! Tests of `closes`: a server that releases closed connections, and one that leaks them.
 
 use crate::registry::Registry;
 use nacre_loadgen::scenario::Target;

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 const LOADGEN: &str = env!("CARGO_BIN_EXE_nacre-loadgen");
 
-/// A folder for this test only.
+/// A directory for this test only.
 fn folder(name: &str) -> PathBuf {
     let folder = std::env::temp_dir().join(format!("nacre-{name}-{}", std::process::id()));
     std::fs::create_dir_all(&folder).unwrap();
@@ -75,7 +75,7 @@ fn ctrl_c_gives_the_report_so_far() {
     assert!(text.contains("interrupted") && text.contains("keep-alive"), "{text}");
 }
 
-/// How often, and for how long, the slow proxy passes nothing on.
+/// How often, and for how long, the slow proxy stops forwarding.
 const PAUSE_EVERY: Duration = Duration::from_millis(20);
 const PAUSE: Duration = Duration::from_millis(60);
 

@@ -81,7 +81,7 @@ fn clients_come_back_whole_and_know_the_truth() {
     assert!(report.is_clean(), "{}", report.text());
     assert_eq!(report.get("clients_lost"), Some(47.0), "{}", report.text());
     assert!(report.get("outage_ns_max").unwrap() > 0.0, "{}", report.text());
-    // Clients that are back receive lists that are still incomplete.
+    // Clients that have reconnected receive lists that are still incomplete.
     assert!(report.get("shrunk_lists").unwrap() > 0.0, "{}", report.text());
 }
 

@@ -14,7 +14,7 @@ use std::time::Duration;
 const REQUEST_BYTES: usize = 61;
 const ANSWER_BYTES: usize = 205;
 
-/// The faulty servers respond correctly to so many requests first.
+/// The faulty servers first respond correctly to this many requests.
 const HONEST_REQUESTS: u64 = 5;
 
 fn plan() -> Plan {
@@ -31,7 +31,7 @@ fn plan() -> Plan {
 /// Returns how many bytes to send for the complete requests so far; `None` closes the connection.
 type Answer = fn(requests: u64, answered: u64) -> Option<usize>;
 
-/// A server with one thread per connection, which sends pieces that end anywhere. Counts the
+/// A server with one thread per connection, whose writes do not align with responses. Counts the
 /// requests.
 fn serve(answer: Answer) -> (SocketAddr, Arc<AtomicU64>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();

@@ -178,7 +178,7 @@ fn faults_of_a_fleet(lie: RegistryFault) -> String {
     let registry = Registry::start(true);
     let lying = registry.clone();
     let liar = std::thread::spawn(move || {
-        // When all clients are complete and have the correct lists.
+        // Wait until all clients are complete and have the correct lists.
         while lying.health_checks() < 2 * 47 {
             std::thread::yield_now();
         }

@@ -78,7 +78,7 @@ struct State {
     connections: u64,
 }
 
-/// What the nodes of a registry do not share.
+/// The per-node state of a registry.
 #[derive(Default)]
 struct Node {
     hang_up: tokio::sync::Notify,

@@ -138,7 +138,7 @@ impl Decoder {
         }
     }
 
-    /// Removes the oldest entries until there is room for so many bytes.
+    /// Removes the oldest entries until `needed` more bytes fit.
     fn evict(&mut self, room: u32) {
         let mut gone = 0;
         while self.bytes + room > self.bytes_max && gone < self.entries.len() {

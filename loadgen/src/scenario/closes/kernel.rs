@@ -1,4 +1,4 @@
-//! Reads from `/proc` what the kernel holds: the server's sockets, open files, memory.
+//! Reads kernel resource usage from `/proc`: the server's sockets, open files, memory.
 
 use crate::probe::Probe;
 use std::collections::BTreeMap;
@@ -25,7 +25,7 @@ const STATES: [&str; 12] = [
 /// after a minute.
 const NO_CONNECTION: [&str; 2] = ["listening", "time wait"];
 
-/// What the kernel holds at one moment.
+/// A snapshot of kernel resource usage.
 #[derive(Debug, Default)]
 pub(super) struct Held {
     /// The server's connections by state.

@@ -33,7 +33,7 @@ struct Made {
 }
 
 impl Contents {
-    /// Contents of about so many bytes, but never shorter than the sequence number and the config's
+    /// Contents of about `bytes` bytes, but never shorter than the sequence number and the config's
     /// number.
     pub(super) fn new(bytes: usize) -> Self {
         Self { bytes, md5: Md5::default(), recent: RefCell::default() }
@@ -51,7 +51,7 @@ impl Contents {
         self.with(config, sequence, |made| made.sum.clone())
     }
 
-    /// Calls `look` with a content, which is created unless it is cached.
+    /// Calls `f` with a content, which is created unless it is cached.
     fn with<T>(&self, config: usize, sequence: u64, look: impl FnOnce(&Made) -> T) -> T {
         let mut recent = self.recent.borrow_mut();
         if let Some(made) = recent.iter().find(|it| it.config == config && it.sequence == sequence)

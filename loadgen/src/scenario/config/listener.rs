@@ -47,7 +47,7 @@ struct Pending {
     untold: usize,
 }
 
-/// A change that one more listener has received.
+/// The delivery of a change to one listener.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Heard {
     pub(super) began_ns: u64,

@@ -20,7 +20,7 @@ pub(super) fn number(data_id: &str) -> Option<usize> {
     data_id.get(data_id.len().checked_sub(NUMBER_DIGITS)?..)?.parse().ok()
 }
 
-/// The members that identify a config in every request.
+/// The fields that identify a config in every request.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Key {
@@ -36,7 +36,7 @@ impl Key {
     }
 }
 
-/// Declares requests: a key or several, and the members besides it.
+/// Declares request types with the given fields, plus `headers` and `module`.
 macro_rules! requests {
     ($($name:ident { $($(#[$attribute:meta])* $field:ident: $type:ty,)* })*) => {$(
         #[derive(Debug, Default, Serialize, Deserialize)]
@@ -100,7 +100,7 @@ pub(in crate::scenario) fn publish(run: &str, config: usize, content: String) ->
     })
 }
 
-/// A query request; `notify` says that a notification caused it.
+/// A query request; `notify` is set if a notification caused it.
 pub(in crate::scenario) fn query(run: &str, config: usize, notify: bool) -> Vec<u8> {
     let key = Key::new(run, config);
     Script::message(&ConfigQueryRequest { key, notify, module: module(), ..Default::default() })

@@ -1,10 +1,10 @@
 //! Further calls on the connections of a crowd: queries, pages of the service list, short
 //! registrations.
 //!
-//! Calls begin on a fixed schedule, on the clients in turn, and latency counts from the time when
-//! each was due. Of ten calls seven query a service to which the client subscribes, one requests a
-//! page of the list, and two register an instance of another service, which is deregistered at
-//! once.
+//! Calls start on a fixed schedule, round-robin over the clients, and latency counts from the time
+//! when each was due. Of ten calls, seven query a service to which the client subscribes, one
+//! requests a page of the list, and two register an instance of another service, which is
+//! deregistered immediately.
 
 use super::{BEGUN_PER_TURN, Crowd, Drive, TAG_MIX, Turn};
 use crate::check::Judge;
@@ -55,7 +55,7 @@ pub(in crate::scenario) struct Mix {
 }
 
 impl Mix {
-    /// So many calls per second, beginning with [`Mix::measure`].
+    /// `rate` calls per second, starting with [`Mix::measure`].
     pub(in crate::scenario) fn new(rate: usize, run: &str) -> Self {
         Self {
             schedule: Schedule::new(Duration::ZERO, 0, 0),
@@ -79,7 +79,7 @@ impl Mix {
         self.schedule = Schedule::new(Duration::ZERO, 0, 0);
     }
 
-    /// Begins what is due, and returns when the next call is.
+    /// Starts the calls that are due, and returns when the next one is due.
     pub(super) fn begin_due(&mut self, crowd: &Crowd, drive: &mut Drive) -> u64 {
         for _ in 0..BEGUN_PER_TURN {
             let Some((number, intended_ns)) = self.schedule.next(drive.now_ns()) else { break };

@@ -1,6 +1,6 @@
-//! Clients reconnect as Java's do.
+//! Reconnects clients as the Java SDK does.
 //!
-//! A lost connection is opened again at once; each further attempt waits 100 ms longer, 5 s at most
+//! A lost connection is reopened immediately; each further attempt waits 100 ms longer, 5 s at most
 //! (`RpcClient.reconnect`). A task that runs every 3 s registers and subscribes again
 //! (`NamingGrpcRedoService`), so each client first waits for its next run. A client also reconnects
 //! when the server sends it a `ConnectResetRequest`. In a cluster each attempt goes to the next
@@ -22,7 +22,7 @@ const BACKOFF_STEPS_MAX: u8 = 50;
 /// Higher than otherwise, because the clients of a real fleet do not wait for each other.
 const CONNECTING_MAX: usize = 1_024;
 
-/// Not lost.
+/// The value of `lost_ns` for a client that is not lost.
 const NEVER: u64 = u64::MAX;
 
 /// The period of Java's task that registers and subscribes again.
@@ -31,12 +31,12 @@ pub(super) const PERIOD: Duration = Duration::from_secs(3);
 /// Difference between the gRPC port and the HTTP port, which a redirect names.
 const GRPC_OFFSET: u16 = 1_000;
 
-/// The clients whose connection has failed, without those that were only redirected.
+/// Counts the clients whose connection has failed, excluding those that were only redirected.
 #[derive(Debug, Clone, Copy, Default)]
 pub(in crate::scenario) struct Failover {
     pub(in crate::scenario) lost: u64,
     pub(in crate::scenario) returned: u64,
-    /// The time of the first loss and of the last return.
+    /// The time of the first loss and of the last recovery.
     pub(in crate::scenario) first_ns: Option<u64>,
     pub(in crate::scenario) last_ns: u64,
 }
@@ -54,7 +54,7 @@ pub(in crate::scenario) struct Redo {
     redos: BinaryHeap<Reverse<(u64, u32)>>,
     /// Whether each client waits for the next run of its task.
     awaits_redo: Vec<bool>,
-    /// Whether each client counts as lost in `failover` and has not returned.
+    /// Whether each client counts as lost in `failover` and has not recovered.
     failing_over: Vec<bool>,
     leaving: Vec<u32>,
     /// The IP address and gRPC port to which a client was redirected.
@@ -164,10 +164,10 @@ impl Redo {
         self.leaving.push(client);
     }
 
-    /// Begins what is due, and returns when the next step is.
+    /// Starts the steps that are due, and returns when the next one is due.
     pub(super) fn begin_due(&mut self, crowd: &mut Crowd, drive: &mut Drive) -> u64 {
         let now_ns = drive.now_ns();
-        // A client leaves when its acknowledgement has been sent.
+        // A client disconnects once its acknowledgement has been sent.
         let (sending, sent): (Vec<_>, Vec<_>) =
             self.leaving.drain(..).partition(|client| drive.is_sending(*client));
         for client in sent {

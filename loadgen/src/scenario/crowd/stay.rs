@@ -24,8 +24,8 @@ pub(in crate::scenario) struct Gathered {
     pub(in crate::scenario) drive: Drive,
 }
 
-/// Connects this thread's share of the clients, and reports what a client costs to set up and to
-/// keep. Each thread has services of its own. In a cluster the clients fail over.
+/// Connects this thread's share of the clients, and reports the cost of setting up and of holding a
+/// client. Each thread has its own services. In a cluster the clients fail over.
 pub(in crate::scenario) fn gather(
     habits: CrowdSettings,
     stay: &Stay,

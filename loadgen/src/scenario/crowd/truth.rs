@@ -12,7 +12,7 @@ use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
-/// Maximum number of lists in [`Glances`]: enough for the changes in progress at the same time.
+/// Maximum number of lists in [`ListCache`]: enough for the changes in progress at the same time.
 const RECENT_LISTS_MAX: usize = 128;
 
 /// A received list, decoded as far as the checks need.
@@ -71,7 +71,7 @@ pub(in crate::scenario) struct Glances {
 }
 
 impl Glances {
-    /// Returns the result of [`Glance::read`], from the cache if a list has the same bytes.
+    /// Returns the result of [`InstanceList::read`], from the cache if a list has the same bytes.
     pub(in crate::scenario) fn read(&mut self, body: &[u8]) -> Option<Rc<Glance>> {
         let (before, after) = push::around_id(body);
         let sample = sample(before, after);
@@ -134,7 +134,7 @@ impl Glance {
         self.hosts.iter().map(|(ip, _)| ip.wrapping_sub(address(0)) as usize)
     }
 
-    /// Whether the list is of this service and has so many hosts.
+    /// Whether the list is for this service and has `hosts` hosts.
     pub(super) fn is_whole(&self, service: usize, hosts: usize) -> bool {
         self.service == service && self.hosts.len() == hosts
     }
@@ -159,7 +159,7 @@ struct Pending {
     left: usize,
 }
 
-/// A change that one more subscriber has received.
+/// The delivery of a change to one subscriber.
 pub(in crate::scenario) struct Heard {
     pub(in crate::scenario) began_ns: u64,
     pub(in crate::scenario) was_last: bool,
@@ -172,7 +172,7 @@ pub(in crate::scenario) enum Way {
     Answer,
 }
 
-/// Numbers of wrong or notable lists.
+/// Counts of incorrect or anomalous lists.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(in crate::scenario) struct Wrongs {
     /// Lists with a lower revision than one that the same client received before.
@@ -187,7 +187,7 @@ pub(in crate::scenario) struct Wrongs {
     pub(in crate::scenario) emptied: u64,
     /// Lists with fewer hosts than the service has, to clients that had all.
     pub(in crate::scenario) shrunk: u64,
-    /// After [`Truth::expect_complete_lists`]: lists without one of the service's instances, and
+    /// After [`Oracle::expect_complete_lists`]: lists without one of the service's instances, and
     /// other lists that differ from the expected one.
     pub(in crate::scenario) incomplete: u64,
     pub(in crate::scenario) surplus: u64,
@@ -210,7 +210,7 @@ pub(in crate::scenario) struct Truth {
     /// Every client has the correct lists, and only our own changes modify them: any other list is
     /// stale.
     steady: bool,
-    /// After [`Truth::expect_complete_lists`]: the instances that some list has lacked.
+    /// After [`Oracle::expect_complete_lists`]: the instances that some list has lacked.
     missing: Option<HashSet<usize>>,
     wrongs: Wrongs,
 }
@@ -281,7 +281,7 @@ impl Truth {
         self.missing = Some(HashSet::new());
     }
 
-    /// The number of instances that some list has lacked since then.
+    /// The number of instances that some list has lacked since [`Oracle::expect_complete_lists`].
     pub(in crate::scenario) fn missing_instances(&self) -> u64 {
         self.missing.as_ref().map_or(0, |missing| missing.len() as u64)
     }

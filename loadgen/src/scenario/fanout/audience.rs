@@ -1,4 +1,4 @@
-//! The subscribers of the one service: which change each of them has received, and when.
+//! The subscribers of the broadcast service: which change each of them has received, and when.
 
 use super::{Plan, TAG_REGISTER, Turn, WARMUP_CHANGES};
 use crate::check::Judge;
@@ -39,7 +39,7 @@ impl Broadcast {
     }
 }
 
-/// One thread's subscribers of the one service.
+/// One thread's subscribers of the broadcast service.
 pub(super) struct Audience {
     /// The number of the first subscriber among all clients.
     pub(super) base: u32,
@@ -130,7 +130,7 @@ impl Audience {
         self.failed.is_some()
     }
 
-    /// Returns the first refusal or failure of a call.
+    /// Returns an error for the first rejected or failed call.
     pub(super) fn check_refusals(&self) -> io::Result<()> {
         let wrong = self.register_judge.wrong().1.or(self.subscribe_judge.wrong().1);
         match wrong.or(self.failed.as_deref()) {
@@ -150,7 +150,8 @@ impl Audience {
         if std::mem::replace(seen, sequence) == sequence || sequence != self.current() {
             return false;
         }
-        // Before the count falls: at zero the publisher may begin the next change.
+        // Compute it before decrementing the count: at zero the publisher may start the next
+        // change.
         let latency_ns = self.latency_ns(now_ns);
         let counted = self.broadcast.waiting.fetch_update(SeqCst, SeqCst, |it| it.checked_sub(1));
         let Ok(waiting) = counted else { return false };

@@ -97,7 +97,7 @@ impl<R: Receiver> Group<R> {
         Ok(())
     }
 
-    /// Runs until `step` returns zero, or its result has not decreased within the plan's patience.
+    /// Runs until `step` returns zero, or its result has not decreased within the plan's timeout.
     /// Returns its last result.
     pub(super) fn converge(
         &mut self,

@@ -179,7 +179,7 @@ pub(super) fn run(
     group.barrier()
 }
 
-/// Waits for the push that follows each subscription, so that the quiet time is quiet.
+/// Waits for the push that follows each subscription, so that none falls into the quiet period.
 fn wait_for_silence(group: &mut Group<Subscribers<'_>>) -> io::Result<()> {
     const SILENCE_NS: u64 = 500_000_000;
     loop {
@@ -225,8 +225,8 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    /// The incomplete and the reordered lists among these, each with the number of retired
-    /// instances. Instances 2 and 3 replace 0 and 1.
+    /// Returns the numbers of incomplete and of reordered lists. Each list comes with the number of
+    /// retired instances. Instances 2 and 3 replace 0 and 1.
     fn check(is_cluster: bool, lists: &[(usize, &[usize])]) -> (u64, u64) {
         let deployment = Deployment::default();
         let mut subscribers = Subscribers::new(2, 1, &deployment, is_cluster);

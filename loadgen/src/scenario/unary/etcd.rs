@@ -21,7 +21,7 @@ const SERIALIZABLE: [u8; 2] = [7 << 3, 1];
 /// `RangeResponse.count = 1`, its last field.
 const COUNT_ONE: [u8; 2] = [4 << 3, 1];
 
-/// Puts that change the run's keys in turn.
+/// Puts that change the run's keys, round-robin.
 pub(super) fn puts(plan: &Plan) -> (Feed, Judge) {
     let key = feed::service_name(&plan.run, 0);
     let value = format!("{:x<CONTENT_BYTES$}", feed::sequence_text(0));

@@ -26,7 +26,7 @@ const IN_FLIGHT_MAX: u64 = 1 << 16;
 /// How often the main task checks for the end of a phase.
 const POLL: Duration = Duration::from_millis(10);
 
-/// How long the preparation may receive no response.
+/// The preparation fails after this long without a response.
 const PREPARATION_TIMEOUT_NS: u64 = 30_000_000_000;
 
 /// The calls of one phase.
@@ -199,8 +199,8 @@ impl Load {
         }
     }
 
-    /// Starts so many tasks that call one after the other while `continues` holds. A task ends
-    /// with its first failed call.
+    /// Starts `tasks` tasks, each of which makes sequential calls while `continues` holds. A task
+    /// ends at its first failed call.
     fn start_closed_loop(
         self: &Rc<Self>,
         tasks: usize,

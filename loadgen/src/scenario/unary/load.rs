@@ -1,4 +1,4 @@
-//! Begins calls, checks responses, and maintains the configured load.
+//! Starts calls, checks responses, and maintains the configured load.
 
 use super::Plan;
 use crate::check::Judge;
@@ -16,7 +16,7 @@ use std::time::Duration;
 /// How long to wait for missing responses after the end.
 pub(super) const DRAIN: Duration = Duration::from_secs(5);
 
-/// Maximum number of scheduled calls that wait for room on a connection.
+/// Maximum number of scheduled calls that wait for capacity on a connection.
 const BACKLOG_MAX: usize = 1 << 20;
 
 /// The schedule of the open loop.
@@ -48,7 +48,7 @@ impl<'a> Pacer<'a> {
         Self { plan, schedule, next_client: 0, backlog: VecDeque::new() }
     }
 
-    /// Scheduled calls that have not begun yet.
+    /// Scheduled calls that have not started yet.
     pub(super) fn late(&self) -> u64 {
         self.backlog.len() as u64
     }
@@ -83,7 +83,7 @@ impl<'a> Pacer<'a> {
         Ok(())
     }
 
-    /// Begins what is due; skips connections without room.
+    /// Starts the calls that are due; skips connections without capacity.
     fn begin_due(&mut self, drive: &mut Drive, load: &mut Load) {
         let mut full = 0;
         while let Some(&intended_ns) = self.backlog.front() {
@@ -108,13 +108,13 @@ pub(super) struct Load {
     pub(super) judge: Judge,
     closed_loop: bool,
     stopping: bool,
-    /// Maximum number of calls to begin.
+    /// Maximum number of calls to start.
     pub(super) limit: u64,
     begun: u64,
     answered: u64,
     failed: u64,
     first_failure: Option<String>,
-    /// Calls of the closed loop that had no room on their connection.
+    /// The clients whose closed-loop call could not start for lack of capacity.
     owed: VecDeque<u32>,
     acks_missed: u64,
     /// Latencies in this time span are recorded.
@@ -125,7 +125,7 @@ pub(super) struct Load {
 }
 
 impl Load {
-    /// Takes calls from this feed. In a closed loop each response begins the next call.
+    /// Takes calls from this feed. In a closed loop each response starts the next call.
     pub(super) fn new(feed: Feed, judge: Judge, closed_loop: bool) -> Self {
         Self {
             feed,
@@ -145,7 +145,7 @@ impl Load {
         }
     }
 
-    /// Whether every message of the feed was sent once. From then on no further call begins.
+    /// Whether every message of the feed was sent once. From then on no further call starts.
     pub(super) fn is_covered(&mut self) -> bool {
         let covered = self.feed.is_covered(self.begun);
         if covered {
@@ -159,7 +159,7 @@ impl Load {
         self.answered + self.failed
     }
 
-    /// Begins the calls of the closed loop, distributed over the connections.
+    /// Starts the calls of the closed loop, distributed over the connections.
     pub(super) fn fill(&mut self, drive: &mut Drive, connections: usize, in_flight: usize) {
         for at in 0..in_flight {
             let client = (at % connections) as u32;
@@ -169,7 +169,7 @@ impl Load {
         }
     }
 
-    /// Begins the calls that had no room before.
+    /// Retries the calls that were blocked.
     pub(super) fn refill(&mut self, drive: &mut Drive) {
         for _ in 0..self.owed.len() {
             let Some(client) = self.owed.pop_front() else { return };
@@ -185,7 +185,7 @@ impl Load {
         begun
     }
 
-    /// Begins the next call of the closed loop, on the connection that has just received a
+    /// Starts the next call of the closed loop, on the connection that has just received a
     /// response.
     fn next(&mut self, turn: &mut Turn<'_>) {
         if !self.closed_loop || self.stopping || self.begun >= self.limit {
@@ -199,7 +199,7 @@ impl Load {
         }
     }
 
-    /// Begins no more calls and waits for those in progress.
+    /// Stops starting calls and waits for those in progress.
     pub(super) fn drain(&mut self, drive: &mut Drive) -> io::Result<()> {
         self.stopping = true;
         let end_ns = drive.now_ns() + DRAIN.as_nanos() as u64;
