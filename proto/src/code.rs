@@ -36,7 +36,7 @@ macro_rules! codes {
 
 impl Code {
     /// In the response to a config query: the config does not exist. The same number as
-    /// [`Code::InvalidServerStatus`]; SDKs tell the two apart by the response's type.
+    /// [`Code::InvalidServerStatus`]; SDKs distinguish the two by the response's type.
     pub const CONFIG_NOT_FOUND: Code = Code::InvalidServerStatus;
 
     /// In the response to a config query: the config is being changed. The same number as
@@ -57,7 +57,7 @@ codes! {
     /// A message could not be parsed as JSON, outside of any handler.
     Deserialize = 101, "";
 
-    /// Never sent by a server: the client itself refuses a parameter.
+    /// Never sent by a server: the client itself rejects a parameter.
     ClientInvalidParam = -400, "";
     /// A naming write on a connection that is not a naming client.
     ClientDisconnect = -401, "";
@@ -93,13 +93,13 @@ codes! {
     ServerNotImplemented = 501, "";
     /// A malformed body, or a sender that may not send this type.
     BadGateway = 502, "";
-    /// Flow control. The response is delayed by a second, which slows down clients that retry at
-    /// once.
+    /// Flow control. The response is delayed by a second, which slows down clients that retry
+    /// immediately.
     OverThreshold = 503, "";
 
-    /// Response to a beat: the instance is known.
+    /// Response to a heartbeat: the instance is registered.
     NamingOk = 10_200, "";
-    /// Response to a beat: the instance is unknown, the client must register it again.
+    /// Response to a heartbeat: the instance is unknown, the client must register it again.
     NamingNotFound = 20_404, "";
     /// Naming: failed, and a retry is useless.
     NamingNoNeedRetry = 21_600, "";

@@ -67,7 +67,7 @@ form!(ConfigRemoveRequest {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ListenContext<'a> {
     pub group: Option<Text<'a>>,
-    /// Of the client's content; blank or absent if it has none.
+    /// The md5 of the client's content; blank or absent if it has none.
     pub md5: Option<Text<'a>>,
     pub data_id: Option<Text<'a>>,
     pub tenant: Option<Text<'a>>,

@@ -32,7 +32,7 @@ impl HealthParams {
     /// Reads the value; `None` for JSON's null.
     ///
     /// # Errors
-    /// No JSON object, or a member of another type.
+    /// The text is not a JSON object, or a member has the wrong type.
     pub fn parse(text: &str) -> Result<Option<Self>, ParseError> {
         form::parse(text.as_bytes())
     }

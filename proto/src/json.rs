@@ -10,7 +10,8 @@ pub fn write_string(out: &mut Vec<u8>, text: &str) {
     out.push(b'"');
 }
 
-/// Appends the inside of a JSON string, for strings that are written in pieces.
+/// Appends the escaped contents of a JSON string without quotes, for strings that are written in
+/// parts.
 pub fn write_escaped(out: &mut Vec<u8>, text: &str) {
     let bytes = text.as_bytes();
     let mut start = 0;
@@ -124,9 +125,8 @@ const PAIRS: [[u8; 2]; 100] = {
     pairs
 };
 
-/// Appends a double as Java's `Double.toString` spells it: `1.0`, `0.5`, `1.0E10`, with the fewest
-/// digits that read back as the same number. Values that JSON has no number for are quoted, as
-/// Jackson does: `"NaN"`, `"Infinity"`.
+/// Appends a double as Java's `Double.toString` formats it: `1.0`, `0.5`, `1.0E10`, with the fewest
+/// digits that round-trip. Non-finite values are quoted, as Jackson does: `"NaN"`, `"Infinity"`.
 pub fn write_f64(out: &mut Vec<u8>, value: f64) {
     /// From here on Java writes an exponent.
     const PLAIN_MAX: f64 = 1e7;

@@ -7,11 +7,11 @@
 //! * [`open_api`], [`health`]: JSON inside HTTP parameters; [`long_poll`]: request and response
 //!   bodies of long polls.
 //! * [`text`]: the value types of requests, read as leniently as Jackson reads them.
-//! * [`list`]: lists that people type.
+//! * [`list`]: lists in user input.
 //! * [`properties`]: the syntax of Java properties files.
 //! * [`json`]: writes strings, integers and doubles as Nacos does.
-//! * [`standard`]: gRPC's own health and reflection services; [`xds`]: what proxies ask for.
-//! * [`services`]: what policy services and key services of the operator are asked.
+//! * [`standard`]: gRPC's standard health and reflection services; [`xds`]: the xDS messages.
+//! * [`services`]: the messages of external authorization and key management services.
 //! * [`quirks`]: the workarounds that a client SDK needs.
 //! * [`code`]: all error codes of the protocol.
 //! * [`client`]: the same messages as owned serde structs, for load generators and tests.

@@ -1,24 +1,24 @@
-//! Lists that people type or paste. Items are trimmed, and empty ones are skipped.
+//! Parses lists in user input. Items are trimmed, and empty ones are skipped.
 
 /// White space, and the invisible characters that come with copied text.
 fn is_blank(char: char) -> bool {
     char.is_whitespace() || matches!(char, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}')
 }
 
-/// The items of a list of addresses, IDs or numbers. They are separated by blanks, or by commas or
-/// semicolons of any width.
+/// The items of a list of addresses, IDs or numbers. They are separated by whitespace, or by ASCII
+/// or full-width commas or semicolons.
 pub fn words(list: &str) -> impl Iterator<Item = &str> + Clone {
     let is_separator = |char| matches!(char, ',' | ';' | '，' | '；' | '、') || is_blank(char);
     list.split(is_separator).filter(|word| !word.is_empty())
 }
 
-/// Like [`words`], for a list that must not be empty: one without words is its own only item.
+/// Like [`words`], but if there are no words, yields the whole trimmed input as the only item.
 pub fn words_or_all(list: &str) -> impl Iterator<Item = &str> {
     words(list).chain(words(list).next().is_none().then(|| list.trim()))
 }
 
-/// The items of a list whose items may contain blanks. They are separated by line breaks, or by
-/// commas of any width.
+/// The items of a list whose items may contain spaces. They are separated by line breaks, or by
+/// ASCII or full-width commas.
 pub fn entries(list: &str) -> impl Iterator<Item = &str> + Clone {
     let entries = list.split([',', '，', '\n', '\r']).map(|entry| entry.trim_matches(is_blank));
     entries.filter(|entry| !entry.is_empty())

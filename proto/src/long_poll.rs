@@ -1,6 +1,6 @@
 //! Bodies of long polls: the configs that a client has, and those that changed (`http-api.md` 2.3).
 
-/// Separates the words of a record.
+/// Separates the fields of a record.
 pub const WORD: char = '\u{2}';
 
 /// Ends a record.
@@ -21,8 +21,8 @@ pub struct Probe<'a> {
 }
 
 /// Parses the decoded `Listening-Configs`. Ignores anything after the last record separator, as
-/// Nacos does. `None` when there is no record, too many of them, or one of fewer than three or more
-/// than four words.
+/// Nacos does. `None` if there is no record, too many of them, or one with fewer than three or more
+/// than four fields.
 pub fn read(text: &str) -> Option<Vec<Probe<'_>>> {
     let (lines, _rest) = text.rsplit_once(LINE)?;
     let mut probes = Vec::new();

@@ -17,7 +17,7 @@ pub struct Instance<'a> {
     pub port: i64,
     /// Share of traffic; 1.0 when absent.
     pub weight: f64,
-    /// The client's own judgement.
+    /// As reported by the client.
     pub healthy: bool,
     /// Whether it receives traffic.
     pub enabled: bool,

@@ -14,7 +14,7 @@ pub struct Beat<'a> {
     pub ip: Option<Text<'a>>,
     /// Checked later (0..=65535).
     pub port: i64,
-    /// When `None` or blank, the `clusterName` parameter counts.
+    /// When `None` or blank, the `clusterName` parameter applies.
     pub cluster: Option<Text<'a>>,
     pub weight: f64,
     pub metadata: Pairs<'a>,
@@ -38,7 +38,7 @@ impl<'a> Beat<'a> {
     /// Reads the parameter; `None` for JSON's null.
     ///
     /// # Errors
-    /// No JSON object, or a member of another type.
+    /// The text is not a JSON object, or a member has the wrong type.
     pub fn parse(text: &'a str) -> Result<Option<Self>, ParseError> {
         form::parse(text.as_bytes())
     }
@@ -61,7 +61,7 @@ impl<'a> Selector<'a> {
     /// Reads the parameter; `None` for JSON's null.
     ///
     /// # Errors
-    /// No JSON object, or a member of another type.
+    /// The text is not a JSON object, or a member has the wrong type.
     pub fn parse(text: &'a str) -> Result<Option<Self>, ParseError> {
         form::parse(text.as_bytes())
     }
@@ -110,7 +110,7 @@ impl<'a> HealthChecker<'a> {
     /// Reads the parameter; `None` for JSON's null.
     ///
     /// # Errors
-    /// No JSON object, or a member of another type.
+    /// The text is not a JSON object, or a member has the wrong type.
     pub fn parse(text: &'a str) -> Result<Option<Self>, ParseError> {
         form::parse(text.as_bytes())
     }
@@ -178,7 +178,7 @@ impl<'a> DatagramAck<'a> {
     /// Reads a datagram; `None` for JSON's null.
     ///
     /// # Errors
-    /// No JSON object, or a member of another type.
+    /// The body is not a JSON object, or a member has the wrong type.
     pub fn parse(body: &'a [u8]) -> Result<Option<Self>, ParseError> {
         form::parse(body)
     }

@@ -6,7 +6,7 @@
 //! tests.
 //!
 //! The two differ on input that no encoder produces: [`PayloadView`] skips a known field with a
-//! wrong wire type like an unknown field, as Java does; prost refuses it.
+//! wrong wire type like an unknown field, as Java does; prost rejects it.
 
 use crate::fields::Fields;
 use std::fmt;
@@ -43,7 +43,7 @@ pub struct Any {
     pub value: Vec<u8>,
 }
 
-/// Headers per payload. Real clients send at most ten. A payload with more is refused, so that
+/// Headers per payload. Real clients send at most ten. A payload with more is rejected, so that
 /// looking up a header stays a short linear search.
 pub const HEADERS_MAX: usize = 256;
 
@@ -115,7 +115,7 @@ impl<'a> PayloadView<'a> {
         Ok(view)
     }
 
-    /// Looks up a header, ignoring case. Of several with the same name the last counts. `None` when
+    /// Looks up a header, ignoring case. Of several with the same name the last wins. `None` when
     /// absent.
     pub fn header(&self, name: &str) -> Option<&'a str> {
         let entries = Entries { payload: Fields(self.bytes), metadata: Fields(&[]) };
@@ -217,7 +217,7 @@ fn header(bytes: &[u8]) -> Result<(&str, &str), PayloadError> {
     Ok((text(key, "header name")?, text(value, "header value")?))
 }
 
-/// Parses one entry of the header map. Absent parts are empty; of repeated ones the last counts.
+/// Parses one entry of the header map. Absent parts are empty; of repeated ones the last wins.
 fn entry(bytes: &[u8]) -> Result<(&[u8], &[u8]), PayloadError> {
     let (mut key, mut value): (&[u8], &[u8]) = (&[], &[]);
     let mut fields = Fields(bytes);
@@ -243,8 +243,8 @@ pub fn head_len(kind: &str, client_ip: &str, body_len: usize) -> usize {
 }
 
 /// Writes everything of a payload that precedes its JSON. The JSON ends the message, so a caller
-/// appends it in as many pieces as it likes, `body_len` bytes in all. Writes no headers: servers
-/// send none.
+/// may append it in any number of chunks, `body_len` bytes in all. Writes no headers: servers send
+/// none.
 pub fn encode_head(kind: &str, client_ip: &str, body_len: usize, out: &mut Vec<u8>) {
     out.push(METADATA);
     write_varint(text_len(kind) + text_len(client_ip), out);

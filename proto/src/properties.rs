@@ -3,13 +3,13 @@
 //! An existing `application.properties` must work unchanged, so the whole format is supported: `=`,
 //! `:` or blanks between key and value, `#` and `!` comments, continuation lines, `\t \n \r \f` and
 //! `\uXXXX`. Spring's `#---` separators are treated as comments: within one file the later line
-//! wins anyway, and sections for a profile are refused (`settings/refuse.rs`).
+//! wins anyway, and profile sections are rejected by the settings.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Largest size of a file. Nacos' own has 15 KiB; the limit keeps a start from reading, say, a disk
-/// image.
+/// Maximum file size. Nacos' own has 15 KiB; the limit prevents reading, say, a disk image at
+/// startup.
 pub const FILE_BYTES_MAX: usize = 1024 * 1024;
 
 /// One `key = value` entry, and its lines.
@@ -30,7 +30,6 @@ pub struct Line {
 pub struct BadProperties {
     /// The line, counted from 1.
     pub number: usize,
-    /// What is wrong in it.
     pub why: &'static str,
 }
 
@@ -43,7 +42,7 @@ impl fmt::Display for BadProperties {
 /// Parses all entries, in order.
 ///
 /// # Errors
-/// A malformed `\uXXXX`, which Java refuses as well.
+/// A malformed `\uXXXX`, which Java rejects as well.
 pub fn parse(text: &str) -> Result<Vec<Line>, BadProperties> {
     let mut lines = Vec::new();
     for_each(text, |line| lines.push(line))?;

@@ -24,10 +24,10 @@ pub enum Module {
     Config,
 }
 
-/// Makes [`Kind`] and [`Request`] from a table with a row for each request that has a handler: its
-/// variant and type, the type names on the wire, its module, the point at which its rate is limited
-/// (`wire/plugins.md` 7.4; `""`: Nacos has none), and the members that failures have as well. The
-/// frequent ones come first, since names are compared in this order.
+/// Generates [`Kind`] and [`Request`] from a table with a row for each request that has a handler:
+/// its variant and type, the type names on the wire, its module, its rate limit point
+/// (`wire/plugins.md` 7.4; `""`: Nacos has none), and the extra members of its failed responses.
+/// The frequent ones come first, since names are compared in this order.
 macro_rules! requests {
     ($(
         $variant:ident($form:ident)
@@ -40,7 +40,7 @@ macro_rules! requests {
             $($variant,)*
             /// A request of the AI registry: see [`ai_response_kind`].
             Ai,
-            /// Answered before any other check; its body is never parsed.
+            /// Handled before any other check; its body is never parsed.
             ServerCheck,
             /// Valid only as the first message of the stream; 302 when unary.
             ConnectionSetup,
@@ -107,7 +107,7 @@ macro_rules! requests {
             }
 
             /// The type name of the response, failures included: SDKs cast to it. `ErrorResponse`
-            /// for kinds that are always refused.
+            /// for kinds that are always rejected.
             pub const fn response_kind(self) -> &'static str {
                 match self {
                     Kind::HealthCheck => "HealthCheckResponse",
@@ -396,7 +396,7 @@ mod tests {
         }
     }
 
-    /// Every kind of request refuses bodies that are not an object.
+    /// Every kind of request rejects bodies that are not an object.
     #[test]
     fn bodies_that_are_no_object() {
         for kind in Kind::ALL {

@@ -1,7 +1,7 @@
 //! Reads JSON as Jackson does for Nacos: in one pass, without a tree, with text borrowed from the
 //! body. Without recursion, so a level of nesting costs one bit and not a stack frame.
 //!
-//! A serde derive does not fit: it refuses duplicate keys (Jackson takes the last), does not keep
+//! A serde derive does not fit: it rejects duplicate keys (Jackson takes the last), does not keep
 //! the spelling of a number that is wanted as text (`"ip":1.50`), and copies what it has to buffer.
 //! The tests compare the result with serde_json, which shares no code with this module.
 //!
@@ -67,7 +67,8 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// The same when white space comes first. Of the SDKs only Python's sends any: single blanks.
+    /// The slow path of [`Self::peek`], which skips white space. Of the SDKs only Python's sends
+    /// any: single blanks.
     fn peek_far(&mut self) -> Result<u8, ParseError> {
         let bytes = self.text.as_bytes();
         while let Some(byte) = bytes.get(self.at) {

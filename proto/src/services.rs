@@ -1,8 +1,8 @@
-//! Messages of services that the operator runs and nacre asks, with the fields that we read or
-//! write. Field numbers are those of the public schemas.
+//! Messages of external services that the operator runs and nacre calls, with the fields that we
+//! read or write. Field numbers are those of the public schemas.
 
 pub mod authorization;
 pub mod key_management;
 
-/// For whoever reads and writes these messages.
+/// Re-exported for code that encodes and decodes these messages.
 pub use prost::{DecodeError, Message};

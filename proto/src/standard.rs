@@ -4,5 +4,5 @@
 pub mod health;
 pub mod reflection;
 
-/// For whoever reads and writes these messages.
+/// Re-exported for code that encodes and decodes these messages.
 pub use prost::{DecodeError, Message};

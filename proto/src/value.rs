@@ -10,15 +10,15 @@
 //! | `Pairs`, `Flags`   | values by the rules above; `null` values are left out      | empty  |
 //! | objects, lists     | nothing                                                    | `None` |
 //!
-//! Of a repeated member the last counts. Unknown members are skipped.
+//! Of a repeated member the last wins. Unknown members are skipped.
 
 use crate::fault::ParseError;
 use crate::scan::{Scalar, Scan};
 use crate::text::{Flags, Pairs, Text};
 
 /// Maximum number of items of a list in a request (`instances`, `receivedGroupKeys`); a longer list
-/// is refused. Real batches have tens. Without the limit a body of `[{},{},…]` would take a hundred
-/// times its own size in memory.
+/// is rejected. Real batches have tens. Without the limit a body of `[{},{},…]` would take a
+/// hundred times its own size in memory.
 pub const LIST_ITEMS_MAX: usize = 65_536;
 
 /// A type that a member of a request can have.
@@ -115,7 +115,7 @@ impl<'a> Value<'a> for Option<Vec<Text<'a>>> {
     }
 }
 
-/// Reads an object of text to `V`; `None` for null. Of a repeated key the last value counts.
+/// Reads an object of text to `V`; `None` for null. Of a repeated key the last value wins.
 fn read_map<'a, V>(scan: &mut Scan<'a>) -> Result<Option<Vec<(Text<'a>, V)>>, ParseError>
 where
     Option<V>: Value<'a>,
@@ -186,8 +186,7 @@ fn is_signed_digits(text: &str) -> bool {
     !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Converts a float to an integer by cutting off the fraction. The range is checked before the cut,
-/// as in Jackson.
+/// Converts a float to an integer by truncation. The range is checked first, as in Jackson.
 fn cut(value: f64) -> Option<i64> {
     let bounds = f64::from(i32::MIN)..=f64::from(i32::MAX);
     bounds.contains(&value).then_some(value as i64)
@@ -220,7 +219,7 @@ mod tests {
         V::read(&mut scan).map_err(|error| error.what())
     }
 
-    /// Each line: JSON, and the expected value; `None` means that it is refused.
+    /// Each line: JSON, and the expected value; `None` means that it is rejected.
     fn table<'a, V: Value<'a> + PartialEq + Debug>(lines: &[(&'a str, Option<V>)]) {
         for (json, expected) in lines {
             assert_eq!(&read::<V>(json).ok(), expected, "{json}");

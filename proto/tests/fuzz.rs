@@ -61,7 +61,7 @@ fn payload(bytes: &[u8]) {
 }
 
 /// Checks that an accepted body is valid JSON with the same values in serde_json, and that a body
-/// that is valid JSON is not refused as malformed.
+/// that is valid JSON is not rejected as malformed.
 fn forms(body: &[u8]) {
     let tree = serde_json::from_slice::<Value>(body);
     for kind in Kind::ALL {
@@ -101,7 +101,7 @@ fn parameters(body: &[u8]) {
     }
 }
 
-/// A request without members refuses valid JSON only if it is not an object.
+/// A request without members rejects valid JSON only if it is not an object.
 fn is_ours_alone(error: &ParseError, tree: &Value) -> bool {
     !tree.is_object() && !tree.is_null() && error.what() == "an object was expected"
 }

@@ -17,7 +17,7 @@ use prost::Message;
 use serde_json::Value;
 use std::collections::HashMap;
 
-/// Panics if prost accepts the bytes and [`PayloadView`] refuses them or reads something else.
+/// Panics if prost accepts the bytes and [`PayloadView`] rejects them or reads something else.
 pub fn same_bytes(bytes: &[u8]) {
     let Ok(owned) = Payload::decode(bytes) else { return };
     // prost accepts a header entry (field 7) of any wire type as a length-delimited one; Java and

@@ -16,7 +16,7 @@ pub struct Sample {
     pub type_url: String,
     pub headers: BTreeMap<String, String>,
     pub body: Box<RawValue>,
-    /// File name without its ending.
+    /// File name without its extension.
     #[serde(skip)]
     pub source: String,
 }

@@ -69,7 +69,7 @@ requests! {
         instance: Option<Instance>,
     }
 
-    /// The same for persistent instances.
+    /// Registers or deregisters one persistent instance.
     PersistentInstanceRequest in "naming" {
         namespace: Option<String>,
         service_name: Option<String>,

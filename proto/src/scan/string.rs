@@ -71,8 +71,8 @@ impl<'a> Scan<'a> {
     fn unicode(&mut self) -> Result<char, ParseError> {
         let first = self.hex(self.at)?;
         let Some(character) = char::from_u32(first) else {
-            // Java accepts half a surrogate pair and fails later when it has to write it. Refused
-            // here at once.
+            // Java accepts half a surrogate pair and fails later when it has to write it. It is
+            // rejected here at once.
             let lone = || self.error("an unpaired surrogate in a string");
             let second = self.hex(self.at + 6).map_err(|_| lone())?;
             if first >= 0xdc00 || !(0xdc00..0xe000).contains(&second) {

@@ -6,7 +6,7 @@ pub use crate::generated::external::authorization::*;
 pub const CHECK: &str = "/envoy.service.auth.v3.Authorization/Check";
 
 impl CheckResponse {
-    /// Whether the request may go on.
+    /// Whether the request is allowed.
     pub fn allows(&self) -> bool {
         self.status.as_ref().is_none_or(|status| status.code == 0) && self.denied_response.is_none()
     }

@@ -17,7 +17,7 @@ pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descrip
 const NOT_FOUND: i32 = 5;
 const INVALID_ARGUMENT: i32 = 3;
 
-/// A schema, indexed for the questions of clients.
+/// A schema, indexed for reflection requests.
 #[derive(Debug, Default)]
 pub struct Schema {
     files: Vec<File>,
@@ -37,7 +37,7 @@ impl Schema {
     /// Reads a serialized `google.protobuf.FileDescriptorSet`.
     ///
     /// # Errors
-    /// The bytes are not one.
+    /// The bytes are not a valid descriptor set.
     pub fn read(descriptors: &[u8]) -> Result<Self, DecodeError> {
         let mut schema = Self::default();
         for descriptor in FileSet::decode(descriptors)?.file {
@@ -90,7 +90,7 @@ impl Schema {
         &self.services
     }
 
-    /// Answers one request of a reflection stream.
+    /// Responds to one request of a reflection stream.
     ///
     /// # Errors
     /// The bytes are not a `ServerReflectionRequest`.
