@@ -227,7 +227,7 @@ impl Budget {
         self.heap_used() + more as u64 * WATCH_BYTES <= share(self.capacity(), percent)
     }
 
-    /// [`Budget::has_watch_room`] as a result.
+    /// [`Budget::can_add_watches`] as a result.
     ///
     /// # Errors
     /// The budget is exhausted. The rejection is counted.

@@ -1,4 +1,4 @@
-//! Containers: records by number, by key, shared values, sorted texts.
+//! Containers: a slab, a hash index, an interner and prefix-compressed sorted strings.
 
 pub(crate) mod index;
 pub mod intern;

@@ -1,12 +1,11 @@
-//! The queue from the Raft core to the other cores: changed configs, changed services, and answers
+//! The queue from the Raft core to the other cores: changed configs, changed services, and replies
 //! to proposals.
 //!
-//! A place for each answer was reserved in the queue between the cores when the proposal was sent.
-//! Changes have no reserved place, so they wait here for room: one batch shared by all cores. When
-//! too many batches wait for a core they are merged into one with a single entry for each config,
-//! so a slow core costs at most one entry a config. Changes are sent before the answers of their
-//! batch where there is room. Correctness does not depend on it, since the tables were swapped
-//! before either.
+//! Queue capacity for each reply was reserved when the proposal was sent. Changes have no
+//! reservation, so they wait here for capacity, as one batch shared by all cores. When too many
+//! batches wait for a core they are merged into one with a single entry per config, so a slow core
+//! costs at most one entry per config. Capacity permitting, changes are sent before the replies of
+//! their batch. Correctness does not depend on that, since the tables were swapped before either.
 
 use crate::durable::state::Change;
 use crate::key::{Core, Home, Map};
@@ -25,7 +24,7 @@ pub struct Publisher {
     /// Batches of changes, by core.
     changes: Vec<VecDeque<Arc<[Change]>>>,
     answers: VecDeque<(Core, CoreReply)>,
-    /// Lock notices, which wait for room. Bounded by the waiters of the receiving core.
+    /// Lock notices that wait for queue capacity. Bounded by the waiters of the receiving core.
     notices: VecDeque<(Core, CoreReply)>,
     /// By core: whether it must be notified that services it owns changed. Several changes need
     /// only one message.
@@ -64,8 +63,8 @@ impl Publisher {
         }
     }
 
-    /// Services in these slots changed; the tables already contain the new state. The own core has
-    /// handled the change itself.
+    /// Queues notifications for the owners of these slots; the tables already contain the new
+    /// state. The local core has handled the change itself.
     pub fn services_settled(&mut self, map: Map, own: Core, slots: &[u32]) {
         for slot in slots {
             let core = map.core_of_slot(*slot);
@@ -74,12 +73,12 @@ impl Publisher {
         }
     }
 
-    /// Queues the answer to a proposal.
+    /// Queues the reply to a proposal.
     pub fn answered(&mut self, to: Core, core_reply: CoreReply) {
         self.answers.push_back((to, core_reply));
     }
 
-    /// Queues a message that is not a response, and so has no reserved place.
+    /// Queues a message that is not a reply, and so has no reserved capacity.
     pub fn notify(&mut self, to: Core, notice: CoreReply) {
         self.notices.push_back((to, notice));
         self.has_changes = true;
@@ -90,8 +89,8 @@ impl Publisher {
         !self.answers.is_empty() || self.has_changes
     }
 
-    /// Sends as many messages as there is room for, and reduces `room` accordingly. Returns true if
-    /// some changes have to wait.
+    /// Sends as many messages as `credit` allows, and reduces it accordingly. Returns true if some
+    /// changes have to wait.
     pub fn drain(&mut self, room: &mut [usize], sent: &mut Vec<Effect>) -> bool {
         for (core, waits) in self.services.iter_mut().enumerate() {
             if *waits && room[core] > 0 {

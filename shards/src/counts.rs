@@ -2,7 +2,7 @@
 
 use crate::health::check::Tally;
 
-/// Refused calls by reason. Never reset.
+/// Rejected calls by reason. Never reset.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Refusals {
     /// 300, the node is starting.
@@ -11,7 +11,7 @@ pub struct Refusals {
     pub unregistered: u64,
     /// 502, the body is not a valid request.
     pub malformed: u64,
-    /// The naming module refused it (parameter check, illegal arguments).
+    /// The naming module rejected it (parameter check, illegal arguments).
     pub invalid: u64,
     /// 403, no permission.
     pub denied: u64,
@@ -75,13 +75,13 @@ pub struct ConfigCounters {
     /// [`crate::limits::UNVERIFIED_NAMES_PER_CONNECTION_MAX`], and rounds over
     /// [`crate::limits::CONFIGS_PER_ROUND_MAX`].
     pub unverified_over: u64,
-    /// Proposals refused when they were applied: CAS, capacity, gray variants.
+    /// Proposals rejected when they were applied: CAS, capacity, gray variants.
     pub refused: u64,
     /// 503, proposals that were not committed: disk, leader, full queue.
     pub unready: u64,
     /// 503, [`crate::limits::LISTENERS_PER_CONNECTION_MAX`] or `..PER_CORE_MAX`.
     pub listeners_refused: u64,
-    /// Long polls, answered at once or held open.
+    /// Long polls, completed immediately or held open.
     pub polls: u64,
     /// 503, [`crate::limits::POLLS_PER_CORE_MAX`] or `POLL_KEYS_PER_CORE_MAX`.
     pub polls_refused: u64,
@@ -98,7 +98,7 @@ pub struct Counters {
     pub modules: [u64; 5],
     /// Pushes of services.
     pub pushes: Deliveries,
-    /// Of these, with an empty list.
+    /// Pushes with an empty list.
     pub pushes_empty: u64,
     /// Milliseconds from sending a push to its acknowledgement: the sum and the maximum.
     pub push_ack_ms_sum: u64,
@@ -110,7 +110,7 @@ pub struct Counters {
     pub withheld: u64,
     /// Fuzzy watch messages sent.
     pub fuzzy_pushes: u64,
-    /// Detection requests sent to silent clients.
+    /// Detection requests sent to idle clients.
     pub detections: u64,
     pub configs: ConfigCounters,
     pub refusals: Refusals,
@@ -132,7 +132,7 @@ pub struct ServiceCounts {
     pub names: usize,
     /// Fuzzy patterns in this core's directory.
     pub patterns: usize,
-    /// Those of the instances that are kept alive by heartbeats.
+    /// Instances that are kept alive by heartbeats.
     pub heartbeats: usize,
     /// Subscriptions of polling clients.
     pub pollers: usize,
@@ -144,9 +144,10 @@ pub struct ServiceCounts {
     pub datagrams: u64,
     pub datagrams_acknowledged: u64,
     pub pollers_given_up: u64,
-    /// Events in the journal, which exists only while somebody reads it.
+    /// Events in the journal, which exists only while it has a reader.
     pub events: usize,
-    /// Since the start: readers of the journal refused, and told that they missed events.
+    /// Since the start: journal readers that were rejected, and those notified that they missed
+    /// events.
     pub readers_refused: u64,
     pub readers_behind: u64,
 }
@@ -158,9 +159,9 @@ pub struct Counts {
     pub connections: usize,
     /// Distinct setups.
     pub profiles: usize,
-    /// Subscriptions of connections at home here.
+    /// Subscriptions of this core's connections.
     pub subscriptions: usize,
-    /// Services that have subscribers at home here.
+    /// Services that have subscribers on this core.
     pub followed: usize,
     /// Fuzzy patterns of services that are watched.
     pub patterns: usize,
@@ -179,9 +180,9 @@ pub struct Counts {
     pub pushes_waiting: usize,
     /// Trace events overwritten since the start.
     pub trace_lost: u64,
-    /// Core requests sent to other cores and not answered yet.
+    /// Requests to other cores that await a reply.
     pub asks_under_way: usize,
-    /// Core requests waiting for room in their lane.
+    /// Requests to other cores that wait for queue capacity.
     pub asks_waiting: usize,
     /// Counters since the start, and connections by module.
     pub home: Counters,

@@ -1,4 +1,4 @@
-//! Health checks of instances: what is sent, to which addresses, and what may come of it.
+//! Health checks of instances: probes, permitted addresses and outcomes.
 
 pub mod check;
 pub mod policy;

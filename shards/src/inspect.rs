@@ -222,7 +222,7 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// The Unix time of a `lived_ms`.
+    /// The Unix time of a running time.
     fn unix_at(self, at_ms: u64) -> u64 {
         (self.now.unix_ms + at_ms).saturating_sub(self.lived_ms)
     }

@@ -29,7 +29,7 @@ impl ConnKey {
         Self { home, slot: u32::MAX, generation: ticket }
     }
 
-    /// The ticket of [`ConnKey::of_ticket`].
+    /// The ticket of [`ConnKey::from_ticket`].
     pub const fn ticket(self) -> Option<u32> {
         match self.slot {
             u32::MAX => Some(self.generation),
@@ -78,7 +78,7 @@ impl Peer {
     /// Stands for the last run of this node.
     pub const EARLIER: Self = Self(0);
 
-    /// Stands for the node to which a client has moved, until that one is heard.
+    /// Placeholder for the node to which a client has moved, until its registration arrives.
     pub const MOVING: Self = Self(u8::MAX);
 }
 
@@ -291,7 +291,7 @@ pub(crate) fn mix(mut number: u64) -> u64 {
     number ^ (number >> 31)
 }
 
-/// FNV-1a of the concatenated pieces.
+/// FNV-1a of the concatenated parts.
 fn hash_of_pieces<const N: usize>(pieces: [&str; N]) -> u64 {
     let mut hash: u64 = 0xcbf2_9ce4_8422_2325;
     for byte in pieces.into_iter().flat_map(str::as_bytes) {

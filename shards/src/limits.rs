@@ -2,8 +2,8 @@
 
 /// Core requests in flight from one core to all others, divided among the pairs of cores. 16,384
 /// entries of about 100 bytes and as many responses of 160 bytes are 4 MiB a core. With half of it,
-/// a burst of sixteen connections that used all their streams was refused. Beyond it a call is
-/// answered with errorCode 503 after [`REFUSED_DELAY_MS`].
+/// a burst of sixteen connections that used all their streams was rejected. Beyond it a call gets
+/// errorCode 503 after [`REJECTION_DELAY_MS`].
 pub const LANE_REQUESTS_PER_CORE: usize = 16_384;
 
 /// Minimum share of one pair of cores, for machines with very many cores.
@@ -89,21 +89,22 @@ pub const STORM_SERVICE_MS: u32 = 5_000;
 pub const REPEAT_ANSWER_MS: u32 = 500;
 
 /// Subscriptions of one connection. A gateway that subscribes to every service of a large company
-/// has some ten thousand. Beyond it: refused with a typed response, errorCode 503.
+/// has some ten thousand. Beyond it: rejected with a typed response, errorCode 503.
 pub const SUBSCRIPTIONS_PER_CONNECTION_MAX: u32 = 50_000;
 
-/// Services published by one connection. Synchronisers publish for others. Refused in the same way.
+/// Services published by one connection. Synchronisers publish for others. Beyond it: errorCode
+/// 503.
 pub const PUBLISHED_PER_CONNECTION_MAX: usize = 50_000;
 
-/// Subscriptions of one core. Their number is part of push ids. Refused in the same way.
+/// Subscriptions of one core. Their number is part of push ids. Beyond it: errorCode 503.
 pub const SUBSCRIPTIONS_PER_CORE_MAX: usize = (1 << (PUSH_INDEX_BITS - 1)) - 1;
 
-/// Services that calls of one core wait for ([`crate::home::push::follower`]). Refused with 503.
+/// Services that calls of one core wait for ([`crate::home::push::watcher`]). Beyond it: 503.
 pub const FOLLOWED_PER_CORE_MAX: usize = 100_000;
 
 /// Configs one connection listens to. SDKs open one connection for every 3,000; the limit is that
-/// of subscriptions. A listen request that could exceed it is refused as a whole, typed, errorCode
-/// 503.
+/// of subscriptions. A listen request that could exceed it is rejected entirely, with a typed
+/// response and errorCode 503.
 pub const LISTENERS_PER_CONNECTION_MAX: usize = 50_000;
 
 /// Repetitions of an acknowledged config notification that no query or listen follows. Beyond it:
@@ -113,15 +114,15 @@ pub const NOTIFICATION_REPEATS_MAX: u8 = 4;
 /// Milliseconds from the acknowledgement to the first of these repetitions. Doubles each time.
 pub const NOTIFICATION_REPEAT_MS: u32 = 1_000;
 
-/// Listeners of one core. Their number is part of push ids. Refused in the same way.
+/// Listeners of one core. Their number is part of push ids. Beyond it: errorCode 503.
 pub const LISTENERS_PER_CORE_MAX: usize = (1 << (PUSH_INDEX_BITS - 1)) - 2;
 
 /// Long polls held open on one core. Each uses one of its 16,384 HTTP connections; the rest stays
-/// free for other requests. Beyond it: answered with 503 after a second, and counted.
+/// free for other requests. Beyond it: 503 after a second, and counted.
 pub const POLLS_PER_CORE_MAX: usize = 15_872;
 
-/// Configs that all long polls of one core wait for, some 100 bytes each: 60 for each poll. Refused
-/// in the same way.
+/// Configs that all long polls of one core wait for, about 100 bytes each: 60 for each poll. Beyond
+/// it: 503 after a second.
 pub const POLL_KEYS_PER_CORE_MAX: usize = 1 << 20;
 
 /// Milliseconds a poll is held open at most, whatever timeout it requests. A client that has
@@ -137,8 +138,8 @@ pub const POLL_RECEIPT_MS: u64 = 300_000;
 pub const POLL_RECEIPT_CHANGES_MAX: usize = 4_096;
 pub const POLL_RECEIPTS_MAX: usize = 32_768;
 
-/// Polls answered in one turn. Each wakes a task of some 20 µs, all before the next turn. So 15,000
-/// are answered within a second, and other requests wait for a few milliseconds at most.
+/// Polls completed in one turn. Each wakes a task of about 20 µs, all before the next turn. So
+/// 15,000 complete within a second, and other requests wait for a few milliseconds at most.
 pub const POLLS_PER_TURN_MAX: usize = 256;
 
 /// How long responses wait for one verification round, and the interval of failing rounds. A
@@ -160,7 +161,8 @@ pub const UNVERIFIED_NAMES_PER_CONNECTION_MAX: usize = FUZZY_DELIVERIES_PER_CONN
 /// configs, about 0.3 ms.
 pub const SCAN_SLOTS_PER_TURN: u32 = 256;
 
-/// Bytes of the address list of a beta publish, the size of Nacos' column. Longer ones are refused.
+/// Bytes of the address list of a beta publish, the size of Nacos' column. Longer ones are
+/// rejected.
 pub const GRAY_EXPRESSION_BYTES_MAX: usize = 65_535;
 
 /// Items of an atomic batch, which the Raft core applies in one turn. More are rejected with 413.
@@ -183,7 +185,7 @@ pub const APPLIES_PER_SOURCE_MAX: usize = 128;
 /// Bytes of the group or the revision of an apply. Longer ones are rejected.
 pub const APPLY_TEXT_BYTES_MAX: usize = 256;
 
-/// Metrics queries in progress on one core; each waits for clients. Beyond it: answered with 503.
+/// Metrics queries in progress on one core; each waits for clients. Beyond it: 503.
 pub const CLIENT_QUERIES_MAX: usize = 16;
 
 /// Clients of one address and core that one metrics query includes. Further ones are left out.
@@ -200,8 +202,8 @@ pub const CLIENT_QUERY_BYTES_MAX: usize = 64 * 1_024;
 /// connection's pushes.
 pub const PUSH_INDEX_BITS: u32 = 26;
 
-/// Fuzzy watches of one connection: three times the default limit of a whole Nacos node. Refused in
-/// the same way.
+/// Fuzzy watches of one connection: three times the default limit of a whole Nacos node. Beyond it:
+/// errorCode 503.
 pub const FUZZY_WATCHES_PER_CONNECTION_MAX: usize = 64;
 
 /// Fuzzy watch patterns of all namespaces on one core, in each module; every added or removed name
@@ -241,7 +243,7 @@ pub const FUZZY_PATTERN_BYTES_MAX: usize = 4_096;
 /// advice to request smaller pages.
 pub const LIST_BYTES_MAX: usize = 10 * 1_024 * 1_024;
 
-/// Changes sent to one home core in a turn, even if the lane has more room. Each may build a
+/// Changes sent to one home core in a turn, even if the queue has more capacity. Each may build a
 /// service's list, about 1 µs for ten instances, and a burst of changes must not delay the requests
 /// behind it.
 pub const CHANGES_PER_TURN_MAX: usize = 1_024;
@@ -293,11 +295,11 @@ pub const GRPC_CHECKS_UNDER_WAY_MAX: usize = CHECKS_UNDER_WAY_MAX / 2;
 /// Health checks started in one turn. Each is some ten system calls, about 20 µs.
 pub const CHECKS_STARTED_MAX: usize = 64;
 
-/// Commands of one owner core's health checks and cleaners that wait for room. Beyond it, changes
-/// of health are refused to the checker, and cleaners retry later.
+/// Commands of one owner core's health checks and cleaners that wait for queue capacity. Beyond it,
+/// health changes are rejected, and cleaners retry later.
 pub const PROPOSALS_WAITING_MAX: usize = 256;
 
-/// How many of them are sent in one turn. Clients' calls use the same lane.
+/// Queued proposals that are sent in one turn. Clients' calls use the same queue.
 pub const PROPOSALS_PER_DRAIN_MAX: usize = 16;
 
 /// Changes of health in one command, about 64 KiB.
@@ -350,38 +352,39 @@ pub const LOOK_FINDS_MAX: usize = 32_768;
 /// Pushes shown of one subscriber, the latest ones.
 pub const PUSHES_SHOWN_MAX: usize = 8;
 
-/// Events in the journal of one core, and their bytes with some 200 each. It exists only while
-/// somebody reads it. The oldest are overwritten, and readers that did not know them are told so.
+/// Events in the journal of one core, and their bytes, about 200 each. The journal exists only
+/// while it has a reader. The oldest events are overwritten, and readers that missed them are
+/// notified.
 pub const JOURNAL_EVENTS_MAX: usize = 16_384;
 pub const JOURNAL_BYTES_MAX: usize = 4 << 20;
 
-/// Bytes of events in one answer to a reader, unless a single one is larger: gRPC clients take
+/// Bytes of events in one reply to a reader, unless a single one is larger: gRPC clients accept
 /// messages of 4 MiB.
 pub const JOURNAL_PAGE_BYTES_MAX: usize = 1 << 20;
 
-/// Readers of one journal that wait for an event. Further ones are refused with 503.
+/// Readers of one journal that wait for an event. Further ones are rejected with 503.
 pub const JOURNAL_READERS_MAX: usize = 64;
 
-/// Milliseconds after which a reader is answered without an event, so that it moves on in the
-/// journal, and looks whether its own client is still there.
+/// Milliseconds after which a reader gets an empty reply, so that it advances in the journal and
+/// checks that its own client is still connected.
 pub const JOURNAL_HOLD_MS: u64 = 15_000;
 
-/// Milliseconds after which a core that waits for a change of another one's names is answered
-/// without one, and looks whether it still needs them.
+/// Milliseconds after which a core that waits for a change of another core's names gets an empty
+/// reply, and checks whether it still needs them.
 pub const LIST_HOLD_MS: u64 = 15_000;
 
-/// Milliseconds for which a journal that nobody reads is kept, for a reader that connects again.
+/// Milliseconds for which a journal without readers is kept, for a reader that reconnects.
 pub const JOURNAL_KEPT_MS: u64 = 60_000;
 
-/// The sizes of the lanes (bounded queues) between two cores, in both directions.
+/// The sizes of the bounded queues between two cores, in both directions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LaneLimits {
-    /// Requests in flight from one core to another: sent and not answered.
+    /// Requests from one core to another that await a reply.
     pub requests_max: usize,
-    /// How many of these are reserved for requests that must not be refused (a client is gone, an
-    /// interest ended, a name changed).
+    /// How many of these are reserved for mandatory requests (a disconnect, the end of an interest,
+    /// a name change).
     pub requests_reserved: usize,
-    /// Changes waiting in the lane that also carries the responses.
+    /// Changes waiting in the queue that also carries the responses.
     pub changes_max: usize,
 }
 
@@ -394,13 +397,13 @@ impl LaneLimits {
         Self { requests_max, requests_reserved: requests_max / 4, changes_max: requests_max / 4 }
     }
 
-    /// Capacity of the lane that carries requests.
+    /// Capacity of the queue that carries requests.
     pub const fn request_lane(self) -> usize {
         self.requests_max
     }
 
-    /// Capacity of the lane that carries responses and changes. Every request in flight has a place
-    /// for its response.
+    /// Capacity of the queue that carries responses and changes. Every request in flight has
+    /// capacity reserved for its response.
     pub const fn reply_lane(self) -> usize {
         self.requests_max + self.changes_max
     }
@@ -413,21 +416,21 @@ pub const DISTRO_CHANGES_MAX: usize = 100_000;
 /// Milliseconds between comparisons of digests with other nodes, while there are no changes.
 pub const DISTRO_COMPARE_MS: u64 = 3_000;
 
-/// Milliseconds for which a node remembers that a client over HTTP has deregistered an address.
-/// What another node still has of it by mistake has missed its heartbeats by then.
+/// Milliseconds for which a node keeps the tombstone of an address that an HTTP client has
+/// deregistered. By then a stale copy on another node has missed its heartbeats.
 pub const ENDING_KEPT_MS: u64 = 60_000;
 
 /// How often slots that differ are sent to another node without a pause. After that the next
 /// regular comparison decides.
 pub const REPAIRS_AT_ONCE_MAX: u32 = 10;
 
-/// Calls of one core that wait for another node's answer. Beyond it they are carried out here, and
-/// the client's instance is known to two nodes for a while.
+/// Forwarded calls of one core that await another node's response. Beyond it they are executed
+/// locally, and two nodes hold the client's instance for a while.
 pub const HANDOVERS_MAX: usize = 10_000;
 
-/// Publications of a service that are searched when a client registers while a node is gone, for an
-/// instance of that node at the same address. In larger services it stays until the node is
-/// forgotten, beside the new one if they differ.
+/// Publications of a service that are searched, when a client registers, for a departed node's
+/// instance at the same address. In larger services that instance stays until the node's
+/// publications expire, next to the new one if they differ.
 pub const REPLACED_SEARCHED_MAX: usize = 1_000;
 
 /// Bytes of changes that are joined to one message to another node.
@@ -441,18 +444,18 @@ pub const FEED_BYTES_MAX: usize = 32 << 20;
 /// dropped. Clients connect elsewhere and register again within seconds.
 pub const DISTRO_FORGET_MS: u64 = 15_000;
 
-/// Milliseconds without a word of a node after which others take care of its HTTP clients. Nodes
+/// Milliseconds without a message from a node after which others take over its HTTP clients. Nodes
 /// compare digests more often.
 pub const MEMBER_SILENCE_MS: u64 = 5_000;
 
-/// Milliseconds after which a node that does not answer is asked again.
+/// Milliseconds between connection attempts to an unreachable node.
 pub const GREET_AGAIN_MS: u64 = 100;
 
-/// Numbers for other nodes. Each start of a node takes one until it is forgotten.
+/// Numbers for other nodes. Each run of a node uses one until its publications expire.
 pub const PEERS_MAX: u8 = 255;
 
-/// Milliseconds that a start waits for the instances of a member that is connected or down. Then it
-/// serves what it knows.
+/// Milliseconds for which a starting node waits for the instances of a member that is connected or
+/// down. Then it serves what it has.
 pub const TAKE_OVER_MS: u64 = 5_000;
 
 /// Milliseconds after which a starting node asks its peers to relay the instances of members that

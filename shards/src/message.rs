@@ -2,11 +2,11 @@
 //!
 //! A [`CoreRequest`] is a request from one core to another. A [`CoreReply`] is its response, or a
 //! change notification. The contract between home and owner cores:
-//! * Every [`CoreRequest`] is answered by exactly one [`CoreReply`] for which
-//!   [`CoreReply::is_answer`] is true. So a home core that limits its requests in flight can never
-//!   overflow the lane that brings the responses.
+//! * Every [`CoreRequest`] gets exactly one [`CoreReply`] for which [`CoreReply::is_response`] is
+//!   true. So a home core that limits its requests in flight can never overflow the queue that
+//!   brings the responses.
 //! * Responses and changes from an owner to a home core share one order.
-//! * A `Changed` is not a response. The owner keeps it as a dirty bit until the lane has room.
+//! * A `Changed` is not a response. The owner keeps it as a dirty bit until the queue has capacity.
 
 pub mod answer;
 pub mod body;
@@ -75,7 +75,7 @@ pub enum Message<'a> {
         author: Option<Box<str>>,
         request: Result<Option<Request<'a>>, String>,
     },
-    /// A unary call whose body was parsed and whose user has no permission. It is answered after
+    /// A unary call whose body was parsed and whose user has no permission. It is rejected after
     /// the checks of rows 1 to 6.
     Denied { conn: ConnKey, stream: u32, kind: Kind, denial: Denial },
     /// The next call creates a long-lived subscription
@@ -93,12 +93,11 @@ pub enum Message<'a> {
     /// JSON.
     Metrics { conn: ConnKey, request_id: u64, json: &'a [u8] },
     /// The connection's send side is congested (the client leaves more unread than the limit), or
-    /// has room again. A congested connection gets no pushes; when it has room again, it gets the
-    /// latest state.
+    /// has recovered. A congested connection gets no pushes; when it recovers, it gets the latest
+    /// state.
     Congested { conn: ConnKey, congested: bool },
-    /// A call of the HTTP API. It is always answered by one
-    /// [`crate::message::effect::Effect::Answer`] with the same ticket, in this turn or a later
-    /// one.
+    /// A call of the HTTP API. It always gets one [`crate::message::effect::Effect::ApiReply`] with
+    /// the same ticket, in this turn or a later one.
     Open { ticket: u32, call: Call },
     /// A poller acknowledged the datagram with this number.
     Acknowledged { from: SocketAddr, number: u64 },
@@ -110,29 +109,29 @@ pub enum Message<'a> {
     CoreReply { from: Core, core_reply: CoreReply },
     /// On the Raft core: commands were applied and are visible to readers. Precedes the responses
     /// to those commands. `slots` are those in which services changed. If both lists are empty,
-    /// users, roles or permissions may have changed. `removals` say who removed configs, where that
-    /// is known.
+    /// users, roles or permissions may have changed. `removals` record who removed configs, where
+    /// that is known.
     Settled { changes: Arc<[Change]>, removals: Vec<Removal>, slots: Arc<[u32]> },
     /// On the Raft core: the result of an [`crate::message::effect::Effect::Propose`], exactly one
     /// for each.
     Proposed { to: Core, waiter: Waiter, purpose: Purpose, outcome: Result<Decision, Uncommitted> },
-    /// On the Raft core: the answer to an [`crate::message::effect::Effect::ReadState`] or
+    /// On the Raft core: the result of an [`crate::message::effect::Effect::ReadState`] or
     /// `Effect::Lock`, exactly one for each.
     StateRead { to: Core, waiter: Waiter, answer: answer::Answer },
     /// On the Raft core: becomes a [`CoreReply::LockNotice`] for the waiter's home core.
     LockNotice { waiter: Waiter, reply: Box<LockReply> },
 }
 
-/// A request from one core to another, mostly from a home core to an owner core. Each is answered
-/// by exactly one [`CoreReply`].
+/// A request from one core to another, mostly from a home core to an owner core. Each gets exactly
+/// one [`CoreReply`].
 #[derive(Debug, Clone, PartialEq)]
 pub enum CoreRequest {
     /// Replaces what this connection publishes for the service.
     Publish { waiter: Waiter, service: ServiceKey, publication: Box<Publication> },
-    /// Removes what this connection publishes for the service. With stream 0 the client is gone,
-    /// and the request must not be refused.
+    /// Removes what this connection publishes for the service. With stream 0 the client has
+    /// disconnected, and the request is mandatory.
     Withdraw { waiter: Waiter, service: ServiceKey },
-    /// Marks what this connection publishes for the service. Must not be refused.
+    /// Marks what this connection publishes for the service. Mandatory.
     Retain { conn: ConnKey, service: ServiceKey, why: Retain },
     /// Deregisters an address that this connection does not publish: its client may have done so on
     /// an earlier connection.
@@ -142,39 +141,39 @@ pub enum CoreRequest {
     /// Reads the current state, and records the interest of the requesting home core in the same
     /// `handle`.
     Subscribe { waiter: Waiter, service: ServiceKey, filter: Box<Filter> },
-    /// The home core has no subscriber of the service left. Must not be refused.
+    /// The home core has no subscriber of the service left. Mandatory.
     Uninterested { service: ServiceKey },
-    /// The same question as that of an `Open`, asked by a gRPC request. Answered with `Answer`.
+    /// The same call as in `ApiCall`, made by a gRPC request. The reply is `Response`.
     Read { waiter: Waiter, order: Box<CheckedCall>, write: ResponseWriter },
     /// To the directory core: starts a fuzzy watch.
     Watch { waiter: Waiter, watch: Box<Watch> },
-    /// To the directory core: ends a fuzzy watch. With stream 0 the client is gone, and the request
-    /// must not be refused.
+    /// To the directory core: ends a fuzzy watch. With stream 0 the client has disconnected, and
+    /// the request is mandatory.
     Unwatch { waiter: Waiter, pattern: Box<str> },
     /// From an owner core to the directory core: a service got its first publisher, or was removed
-    /// by the cleaner. Must not be refused. `listed`: the name appears in lists. `published`: the
-    /// service has a publisher now.
+    /// by the cleaner. Mandatory. `listed`: the name appears in lists. `published`: the service has
+    /// a publisher now.
     Named { service: ServiceKey, listed: bool, published: bool },
     /// A call of the HTTP API, to the core that holds its data.
     Open { waiter: Waiter, order: Box<CheckedCall> },
     /// To the Raft core: reads the replicated state.
     ReadState { waiter: Waiter, question: Box<StateQuery> },
-    /// To the Raft core: calls the lock service. Answered with `Opened`.
+    /// To the Raft core: calls the lock service. The reply is `ApiReply`.
     Lock { waiter: Waiter, call: Box<LockCall> },
     /// To the home side of any core: lists its listeners.
     Listeners { waiter: Waiter, of: Box<ListenerFilter>, from: u32 },
     /// To the home side of any core: queries its config clients at one address for their metrics.
-    /// Answered when all have responded, or after a second.
+    /// The reply is sent when all have responded, or after a second.
     QueryClients { waiter: Waiter, query: Box<ClientQuery> },
-    /// To the Raft core: logs and applies a command. Answered when that is done.
+    /// To the Raft core: logs and applies a command. The reply is sent when that is done.
     Propose { waiter: Waiter, purpose: Purpose, command: Bytes },
-    /// To any core: an inspection query. Answered with `Opened`.
+    /// To any core: an inspection query. The reply is `ApiReply`.
     Inspection { waiter: Waiter, look: Box<Inspection> },
-    /// To the home side of any core: makes clients reconnect to another server. Answered with
-    /// `Opened`.
+    /// To the home side of any core: makes clients reconnect to another server. The reply is
+    /// `ApiReply`.
     Reset { waiter: Waiter, reset: Box<Reset> },
-    /// From the cluster's links to any owner core. Answered with `Opened`, a request for changes
-    /// when there are some.
+    /// From the cluster's links to any owner core. The reply is `ApiReply`; for a request for
+    /// changes it is deferred until there are some.
     Distro { waiter: Waiter, request: Box<distro::Request> },
 }
 
@@ -183,13 +182,13 @@ pub enum CoreRequest {
 pub enum Retain {
     /// The client's SDK registers again late, so the publication needs a longer grace period.
     SlowRedo,
-    /// The client was told to reconnect: its next registration supersedes the publication.
+    /// The client was redirected: its next registration supersedes the publication.
     Redirected,
     /// The connection of a redirected client has ended: the grace period begins.
     Disconnected,
 }
 
-/// Writes the response to a gRPC request, on the core that knows the answer.
+/// Encodes the response to a gRPC request, on the core that has the result.
 #[derive(Debug, Clone, Copy)]
 pub struct ResponseWriter(pub fn(answer::Answer) -> Body);
 
@@ -210,9 +209,9 @@ pub enum CoreReply {
     /// The response to a `Publish` that the memory budget or a quota does not allow. `unpublished`
     /// is the key of the request, if the connection publishes nothing for that service.
     Rejected { waiter: Waiter, kind: Kind, rejection: Rejection, unpublished: Option<ServiceKey> },
-    /// The response to an `Open`.
+    /// The response to an `ApiCall`.
     Opened { waiter: Waiter, answer: answer::Answer },
-    /// A [`CoreRequest`] without a client to respond to was carried out.
+    /// A [`CoreRequest`] without a client to respond to was executed.
     Confirmed,
     /// The response to a `Subscribe`. The home core must add the subscriber before it reads the
     /// next message, or it would miss a change.
@@ -243,7 +242,7 @@ pub enum CoreReply {
 
 impl CoreReply {
     /// Whether it is a response to a [`CoreRequest`]. Other messages wait at the sender until the
-    /// lane has room.
+    /// queue has capacity.
     pub fn is_answer(&self) -> bool {
         !matches!(
             self,

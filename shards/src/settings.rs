@@ -7,7 +7,7 @@ use crate::naming::rules::Rules;
 /// The defaults are those of Nacos (`ops.md` 3). Times in milliseconds.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// `nacre.connection.idle-ms`: after this silence a client gets a detection request.
+    /// `nacre.connection.idle-ms`: after this idle time a client gets a detection request.
     pub idle_ms: u32,
     /// How long a client may take to respond to it.
     pub detection_ms: u32,
@@ -40,12 +40,12 @@ pub struct Settings {
     pub configs_may_lag: bool,
     /// Whether the abilities of the AI registry are announced.
     pub has_ai: bool,
-    /// The rules of naming.
+    /// Settings of the naming module.
     pub naming: Rules,
-    /// The rules of the config module.
+    /// Settings of the config module.
     pub config: config::rules::Rules,
-    /// The sizes of lanes, if not those of [`LaneLimits::for_cores`]. The simulation uses small
-    /// ones.
+    /// The sizes of the queues between cores, if not those of [`QueueLimits::for_cores`]. The
+    /// simulation uses small ones.
     pub lanes: Option<LaneLimits>,
     /// A bug that the simulation has to find.
     #[cfg(any(test, feature = "sim"))]
@@ -60,9 +60,9 @@ pub enum PlantedBug {
     AckForgetsHeld,
     /// A subscriber that leaves moves the cursor of a fan-out in progress.
     LeavingMovesCursor,
-    /// The instances of a disconnected client are withdrawn only if the lane has room at once.
+    /// The instances of a disconnected client are withdrawn only if the queue has capacity at once.
     WithdrawIsRefusable,
-    /// A later request overtakes one that waits for room.
+    /// A later request overtakes one that waits for queue capacity.
     WaitingIsOvertaken,
     /// The response to a subscription updates the client's record even if the client has
     /// unsubscribed meanwhile.
@@ -73,7 +73,7 @@ pub enum PlantedBug {
     DeltaIsDropped,
     /// Slots that differ from those of another node are not sent again.
     RepairIsSkipped,
-    /// What arrives late, on a link between nodes that was replaced, still counts.
+    /// Late messages on a replaced link between nodes are still applied.
     OldLinkCounts,
     /// The instances of a redirected client are withdrawn with its connection.
     RedirectWithdraws,

@@ -3,8 +3,7 @@
 //!
 //! State changes only in [`Shard::handle`], [`Shard::drain`] and [`Shard::tick`]. They take the
 //! time as an argument, never wait, and return what is to be done as [`Effects`], which must be
-//! carried out in order. Core requests to the own core are handled in order before the call
-//! returns.
+//! executed in order. Core requests to this same core are handled in order before the call returns.
 
 use crate::budget::usage::Ledger;
 use crate::config::function_mode::FunctionMode;
@@ -34,16 +33,15 @@ use std::sync::Arc;
 /// How often the owner side looks for services to clean up.
 const OWNER_TICK_MS: u64 = 1_000;
 
-/// Retry interval for changes that had no room in a lane. The receiving core does not report that
-/// it has made room.
+/// Retry interval for changes that found a queue full. The receiving core does not report when it
+/// has capacity again.
 const BLOCKED_MS: u64 = 1;
 
-/// What the driver of the shard can take in one [`Shard::drain`].
+/// How much the driver of the shard can accept in one [`Shard::drain`].
 #[derive(Debug, Clone, Copy)]
 pub struct Room<'a> {
-    /// Per core: how many changes ([`crate::message::CoreReply::Changed`], `NameChanged`) its lane
-    /// has room for, besides the responses to core requests in flight. The entry of the own core is
-    /// ignored.
+    /// Per core: how many changes ([`crate::message::CoreReply::Changed`], `NameChanged`) fit into
+    /// its queue, besides the responses to core requests in flight. This core's entry is ignored.
     pub changes: &'a [usize],
     /// Pushes allowed in this turn: [`PUSHES_PER_TURN_MAX`], or fewer if too much is waiting to be
     /// written.
@@ -58,7 +56,7 @@ pub struct Shard {
     /// Sends what only the Raft core sends: config changes and responses to proposals.
     publisher: Publisher,
     local: VecDeque<CoreRequest>,
-    /// Set when changes had no room at the last drain: the time of that drain.
+    /// Set when changes found a queue full at the last drain: the time of that drain.
     blocked_at: Option<u64>,
     owner_tick: u64,
     stalled_ms: u64,
@@ -190,8 +188,8 @@ impl Shard {
     }
 
     /// Call once a turn, after pending input was handled. Sends waiting pushes (at most
-    /// [`crate::limits::PUSHES_PER_TURN_MAX`]), changes for which lanes have room, and core
-    /// requests that waited for room.
+    /// [`crate::limits::PUSHES_PER_TURN_MAX`]), and the changes and waiting core requests that fit
+    /// into the queues.
     pub fn drain(&mut self, now: Now, room: Room<'_>, effects: &mut Effects) {
         if self.sender_pending() {
             self.drain_owner(now, room.changes, effects);
@@ -253,8 +251,8 @@ impl Shard {
         self.owner.pending() || self.publisher.pending()
     }
 
-    /// Whether the node has finished starting. Until then every unary call is answered with
-    /// errorCode 300 (`grpc-protocol.md` 4, row 1), including calls that never reach the shard.
+    /// Whether the node has finished starting. Until then every unary call fails with errorCode 300
+    /// (`grpc-protocol.md` 4, row 1), including calls that never reach the shard.
     pub fn started(&self) -> bool {
         self.home.cx.env.phase != Phase::Starting
     }
@@ -296,7 +294,7 @@ impl Shard {
         self.owner.interests()
     }
 
-    /// Sends changes and names for which lanes have room; the own core has no limit.
+    /// Sends the changes and names that fit into the queues; this core has no limit.
     fn drain_owner(&mut self, now: Now, changes: &[usize], effects: &mut Effects) {
         let own = usize::from(self.core.0);
         self.room.replies.clear();
@@ -347,8 +345,8 @@ impl Shard {
     }
 }
 
-/// Carries out a request of any core, on the side of this core that can. `None`: the response comes
-/// later.
+/// Executes a request of any core, on the home or owner side of this core. `None`: the response
+/// comes later.
 fn respond(
     home: &mut HomeState,
     owner: &mut OwnerState,
@@ -436,7 +434,7 @@ fn counts_of(home: &HomeState, owner: &OwnerState) -> Counts {
     }
 }
 
-/// Answers an inspection query; `None` if the owner side does that later.
+/// Replies to an inspection query; `None` if the owner side does so later.
 fn inspected(
     home: &HomeState,
     owner: &mut OwnerState,
@@ -455,7 +453,7 @@ fn inspected(
     }
 }
 
-/// Answers an inspection query, from the side that has the data.
+/// Replies to an inspection query, from the side that has the data.
 fn look_at(
     home: &HomeState,
     owner: &OwnerState,

@@ -1,4 +1,4 @@
-//! Time, as the driver of a shard hands it in.
+//! Time, as the driver of a shard passes it in.
 
 pub use nacre_proto::node::Now;
 

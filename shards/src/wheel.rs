@@ -1,17 +1,17 @@
 //! A hashed timer wheel, one on each core, for all deadlines (`architecture.md`, "Time in wheels").
 //!
-//! A record stores its deadline; the wheel only stores when to look at which record. Activity
-//! changes the deadline in the record and leaves the wheel alone: when the old entry expires, the
-//! record is not due yet and gets a new entry. An entry is valid if its tick equals the one stored
-//! in its record. Others belong to deadlines that were replaced by earlier ones, and are dropped.
-//! So an outdated entry is also harmless if the record's number was reused.
+//! A record stores its deadline; the wheel only stores when to check which record. Activity changes
+//! the deadline in the record and leaves the wheel alone: when the old entry expires, the record is
+//! not due yet and gets a new entry. An entry is valid if its tick equals the one stored in its
+//! record. Others belong to deadlines that were replaced by earlier ones, and are dropped. So an
+//! outdated entry is also harmless if the record's number was reused.
 
 use std::{mem, vec};
 
-/// The record to look at.
+/// The record to check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Timer {
-    /// The connection in this slot: setup, silence, detection, congestion, stop.
+    /// The connection in this slot: setup, idleness, detection, congestion, stop.
     Connection(u32),
     /// The connection in this slot, whose token was rejected: time to make it reconnect.
     Rejected(u32),
@@ -29,7 +29,7 @@ pub enum Timer {
     Poller(u32),
     /// The config listener with this number: ack, coalescing, retry.
     Listener(u32),
-    /// The service with this number that calls waited for.
+    /// The watched service with this number.
     Followed(u32),
     /// The held long poll with this number.
     Poll(u32),
@@ -51,7 +51,7 @@ pub const NO_TICK: Tick = u32::MAX;
 /// coalescing (500 ms).
 pub const BUCKET_MS: u64 = 16;
 
-/// Number of buckets: they span 32.8 s, more than the usual 20 s of silence. Entries for later
+/// Number of buckets: they span 32.8 s, more than the usual idle timeout of 20 s. Entries for later
 /// deadlines expire earlier and are inserted again.
 const BUCKETS: usize = 2_048;
 

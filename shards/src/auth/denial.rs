@@ -1,12 +1,12 @@
-//! Reasons for refusing a request, with Nacos' texts (`auth.md` 13, 16).
+//! Reasons for denying a request, with Nacos' texts (`auth.md` 13, 16).
 
-/// The status of most refusals, whatever their reason: SDKs log in again on 403.
+/// The status of most denials, whatever their reason: SDKs log in again on 403.
 pub const STATUS: u16 = 403;
 
-/// Why a request is refused.
+/// Why a request is denied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Denial {
-    /// No token and no password, an unknown user, or a wrong password. The client is not told
+    /// No token and no password, an unknown user, or a wrong password. The response does not reveal
     /// which.
     Unknown,
     /// The token is malformed, or signed with another key.
@@ -31,9 +31,9 @@ pub enum Denial {
     Unsigned,
     /// The user is authenticated but has no permission.
     Forbidden,
-    /// The policy service refuses what the user's permissions allow.
+    /// The policy service denies what the user's permissions allow.
     Policy,
-    /// The policy service does not answer, and its silence counts as a refusal.
+    /// The policy service does not respond, which counts as a denial.
     NoPolicy,
     /// Too many requests wait for the policy service.
     PolicyBusy,

@@ -85,7 +85,7 @@ impl Rights {
         }
     }
 
-    /// Whether these rights include an action.
+    /// Whether this includes an action.
     pub const fn hold(self, action: Action) -> bool {
         let bit = match action {
             Action::Read => Rights::Read as u8,
@@ -171,14 +171,14 @@ impl Identities {
         self.users.iter().flat_map(of)
     }
 
-    /// (role, resource, rights), in the order of roles.
+    /// (role, resource, action), in the order of roles.
     pub fn permissions(&self) -> impl Iterator<Item = (&str, &str, Rights)> {
         self.permissions.iter().flat_map(|(role, rows)| {
             rows.iter().map(move |row| (&**role, row.pattern.stored(), row.action))
         })
     }
 
-    /// Whether a role has these rights, or both rights, on exactly this resource text.
+    /// Whether a role has this action, or `rw`, on exactly this resource text.
     pub fn has_permission(&self, role: &str, resource: &str, rights: Rights) -> bool {
         let pattern = Pattern::new(resource);
         self.permissions.get(role).is_some_and(|rows| {
@@ -282,7 +282,7 @@ impl Granted {
         rows.filter(reaches).map(|row| (row.pattern.stored(), row.action))
     }
 
-    /// Whether the user has all rights.
+    /// Whether the user has all permissions.
     pub fn is_administrator(&self) -> bool {
         self.is_administrator
     }

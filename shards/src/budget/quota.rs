@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 /// The namespace in which the AI registry tracks the endpoints of HTTP clients.
 pub const AI_CLIENTS_NAMESPACE: &str = "nacre-ai-clients";
 
-/// In that namespace, the group of the leases on endpoints is this and the endpoints' namespace.
+/// In that namespace, the group of the leases on endpoints is this prefix and the endpoints'
+/// namespace.
 pub const LEASE_GROUP_PREFIX: &str = "mcp-leases:";
 
 /// The account of a service's ephemeral instances. Leases have one for each namespace, with the

@@ -4,16 +4,16 @@
 //! A table with its own keys would store each of them twice, 33 bytes an entry for a service's.
 //! Half of the hash is stored, so that a growing table need not read the keys from the records.
 //!
-//! `hashbrown` counts a removed entry as used until the table is rebuilt. A table that is full
-//! because of removals mostly doubles its size, and keeps it. With records that come and go, that
-//! happens sooner or later. This table is rebuilt in time instead.
+//! `hashbrown` leaves tombstones until the table is rebuilt. A table that fills up with them
+//! usually doubles its size and never shrinks, which eventually happens under churn. This table is
+//! rebuilt before that.
 
 use ahash::RandomState;
 use hashbrown::HashTable;
 use std::hash::Hash;
 use std::mem;
 
-/// Removals that are too few for a rebuild.
+/// Minimum number of removals that trigger a rebuild.
 const REMOVED_MIN: usize = 1_024;
 
 /// Record numbers by key. Never iterated, so its behaviour does not depend on the hasher.
@@ -50,7 +50,7 @@ impl Index {
         Self { places: HashTable::new(), removed: 0, hasher }
     }
 
-    /// What keys are hashed with.
+    /// The hasher for keys.
     pub fn hasher(&self) -> &RandomState {
         &self.hasher
     }
@@ -64,8 +64,8 @@ impl Index {
         self.places.is_empty()
     }
 
-    /// The number of this key. `has_it` tells whether the record of a number has the key; it is
-    /// called for numbers with an equal hash.
+    /// The record number for a key. `has_key` checks whether a record has the key; it is called for
+    /// records with an equal hash.
     pub fn find<K>(&self, key: &K, has_it: impl Fn(u32) -> bool) -> Option<u32>
     where
         K: Hash + ?Sized,

@@ -1,7 +1,7 @@
 //! Values shared by many records, stored once per core and reference-counted.
 //!
-//! A value is freed with its last user, so texts that a client made up take no memory after it has
-//! disconnected.
+//! A value is freed with its last reference, so client-supplied strings take no memory after the
+//! client has disconnected.
 
 use crate::containers::index::Index;
 use crate::containers::slab::Slab;
@@ -11,7 +11,7 @@ use std::hash::Hash;
 /// Distinct values and their numbers.
 #[derive(Debug)]
 pub struct Interner<T> {
-    /// Each value with its number of users.
+    /// Each value with its reference count.
     records: Slab<(T, u32)>,
     numbers: Index,
 }
@@ -42,7 +42,7 @@ impl<T: Hash + Eq> Interner<T> {
         }
     }
 
-    /// The value for a number that [`Interner::take`] returned.
+    /// The value for a number that [`Interner::intern`] returned.
     pub fn get(&self, number: u32) -> &T {
         &self.records[number].0
     }

@@ -1,13 +1,13 @@
-//! A sorted list of texts with prefix compression: each entry stores the length of the prefix it
-//! shares with the entry before it, and the rest of its bytes.
+//! A sorted list of strings with prefix compression: each entry stores the length of the prefix it
+//! shares with the previous entry, and the rest of its bytes.
 //!
-//! Neighbours in a sorted list begin alike, so the list takes a fraction of the size of its texts.
-//! It is scanned from front to back in contiguous memory. A text in the middle is found by reading
-//! the list up to it, some nanoseconds a text.
+//! Neighbours in a sorted list share prefixes, so the list takes a fraction of the size of its
+//! strings. It is scanned sequentially in contiguous memory, so a lookup costs a few nanoseconds
+//! per preceding string.
 
 use std::sync::Arc;
 
-/// Writes a list. Texts must be added in order.
+/// Writes a list. Strings must be added in order.
 #[derive(Debug, Default)]
 pub struct Packer {
     packed: Vec<u8>,
@@ -16,12 +16,12 @@ pub struct Packer {
 }
 
 impl Packer {
-    /// Texts added since the last [`Packer::close`].
+    /// Strings added since the last [`Packer::close`].
     pub fn items(&self) -> usize {
         self.items
     }
 
-    /// Adds a text, which must not sort before the last one.
+    /// Adds a string, which must not sort before the last one.
     pub fn push(&mut self, text: &[u8]) {
         let shared = alike(&self.last, text);
         let rest = &text[shared..];
@@ -47,7 +47,6 @@ impl Packer {
 pub struct Packed(Arc<[u8]>);
 
 impl Packed {
-    /// The first text.
     pub fn first(&self) -> &[u8] {
         let mut rest = &self.0[..];
         let _shared = take_number(&mut rest);
@@ -55,12 +54,12 @@ impl Packed {
         &rest[..len]
     }
 
-    /// A cursor before the first text.
+    /// A cursor before the first string.
     pub fn cursor(&self) -> Cursor<'_> {
         Cursor { rest: &self.0, text: Vec::new(), shared: 0 }
     }
 
-    /// The number of texts that sort before this one. No text is decompressed: the length of the
+    /// The number of strings that sort before `text`. Nothing is decompressed: the length of the
     /// common prefix with the previous entry is enough to compare.
     pub fn below(&self, text: &[u8]) -> usize {
         let (mut rest, mut count, mut same) = (&self.0[..], 0, 0);
@@ -101,8 +100,8 @@ pub struct Cursor<'a> {
 }
 
 impl Cursor<'_> {
-    /// Moves to the next text, the first time to the first one. Returns false at the end, where it
-    /// stays on the last one.
+    /// Moves to the next string, initially to the first. Returns false at the end, where it stays
+    /// on the last one.
     pub fn step(&mut self) -> bool {
         if self.rest.is_empty() {
             return false;
@@ -116,18 +115,16 @@ impl Cursor<'_> {
         true
     }
 
-    /// The current text.
     pub fn text(&self) -> &[u8] {
         &self.text
     }
 
-    /// Length of the prefix that the current text shares with the one before it.
+    /// Length of the prefix that the current string shares with the previous one.
     pub fn shared(&self) -> usize {
         self.shared
     }
 }
 
-/// Length of the common prefix.
 fn alike(one: &[u8], other: &[u8]) -> usize {
     const WORD: usize = size_of::<u64>();
     let word = |bytes: &[u8]| u64::from_le_bytes(bytes.try_into().expect("eight bytes"));
@@ -184,7 +181,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
-        /// Compared with a `BTreeSet`: the same texts in the same order, and the same positions.
+        /// Compared with a `BTreeSet`: the same strings in the same order, and the same ranks.
         #[test]
         fn it_is_an_ordered_list(
             texts in proptest::collection::btree_set("[ab]{0,20}", 1..60),

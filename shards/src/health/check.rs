@@ -1,4 +1,4 @@
-//! Health checks of instances: what is sent, and what came of it.
+//! Health check requests, their outcomes and counters.
 
 use crate::health::probe::Probe;
 use std::net::SocketAddr;
@@ -21,25 +21,25 @@ pub struct Check {
 /// The result of a probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
-    /// The connection was accepted, the request answered with 200, or the command carried out.
+    /// The connection was accepted, the response had status 200, or the command succeeded.
     Passed,
-    /// No connection or no answer in time.
+    /// No connection or no response in time.
     TimedOut,
-    /// The answer was 503 or 302.
+    /// The status was 503 or 302.
     Busy,
-    /// The answer had another status.
+    /// The response had another status.
     Wrong,
-    /// The database refused the login or the command.
+    /// The database rejected the login or the command.
     DatabaseError,
-    /// The database takes no writes, and was asked whether it does.
+    /// The probe queried `read_only`, and the database is read-only.
     ReadOnly,
     /// The connection was refused.
     Refused,
     /// Any other error.
     Broken,
-    /// The peer has no gRPC health service: says nothing about the instance.
+    /// The peer has no gRPC health service, so the instance's health is unknown.
     Unimplemented,
-    /// This node could not send the probe: says nothing about the instance.
+    /// This node could not send the probe, so the instance's health is unknown.
     Unable,
 }
 
@@ -60,7 +60,7 @@ pub enum Unchecked {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Tally {
     pub checked: usize,
-    /// Instances that are not checked, by [`Unchecked`].
+    /// Instances that are not checked, by [`SkipReason`].
     pub unchecked: [usize; 3],
     pub in_flight: usize,
     /// Due instances that wait for a free probe.

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
-/// Maximal size of the texts of a check: path and headers, or login and command. Longer ones are
-/// refused when they are set; existing ones are not checked.
+/// Maximum size of a check's strings: path and headers, or login and command. Longer ones are
+/// rejected when they are set; existing ones are not checked.
 pub const PROBE_TEXT_BYTES_MAX: usize = 4_096;
 
 /// Headers that only the probe itself sets.
@@ -15,11 +15,11 @@ const OWN_HEADERS: [&str; 4] = ["connection", "content-length", "transfer-encodi
 pub enum Probe {
     /// Opens a TCP connection.
     Connect,
-    /// Sends one GET request, which must be answered with 200.
+    /// Sends one GET request, and expects status 200.
     Get(Arc<Get>),
     /// Calls `grpc.health.v1.Health/Check` for this gRPC service, or for the whole server if empty.
     Grpc(Arc<str>),
-    /// Logs in to MySQL or MariaDB and sends one command, which must be answered.
+    /// Logs in to MySQL or MariaDB and sends one command, which must succeed.
     Query(Arc<Query>),
 }
 
@@ -43,7 +43,8 @@ pub struct Query {
 }
 
 impl Query {
-    /// By which Nacos' users ask whether a server takes writes. One that does not fails the check.
+    /// The query with which Nacos' users check that a server is writable. A read-only server fails
+    /// the check.
     pub const IS_READ_ONLY: &str = "show global variables where variable_name='read_only'";
 }
 
@@ -76,7 +77,7 @@ impl Probe {
     /// A command for MySQL.
     ///
     /// # Errors
-    /// There is none, or a text cannot be sent.
+    /// The command is empty, or a string is too long or contains a NUL.
     pub fn query(user: &str, password: &str, command: &str) -> Result<Self, ProbeError> {
         if command.trim().is_empty() {
             return Err(ProbeError::MissingCommand);

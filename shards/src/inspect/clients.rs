@@ -1,9 +1,9 @@
 //! Queries about clients: what they publish and subscribe to, and the publishers and subscribers of
 //! a service. Used by the client queries of the HTTP API (`naming.md` 2.1, `http-api.md` 5, 7.3).
 //!
-//! The home core knows the connection; the owner cores know what it publishes. A client that sends
+//! The home core has the connection; the owner cores have what it publishes. A client that sends
 //! heartbeats or polls has no connection and is identified by its address, on the owner cores of
-//! its services. So the caller needs two queries for most questions, and combines the results.
+//! its services. So the caller usually needs two queries, and combines the results.
 
 use crate::containers::slab::END;
 use crate::home::HomeState;
@@ -224,7 +224,7 @@ impl OwnerState {
                     (at.slot, at.place) = (slot, 0);
                 }
                 let client = match publisher {
-                    // Its connection is on another node, where it can be looked at.
+                    // Its connection is on another node, and can be inspected there.
                     ClientKey::Heartbeats { .. } | ClientKey::Remote { .. } => Client::Beats,
                     ClientKey::Connection { home, slot, generation } => {
                         Client::Connection(ConnKey { home, slot, generation })

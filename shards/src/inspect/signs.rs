@@ -11,8 +11,8 @@ use crate::owner::OwnerState;
 use std::collections::HashMap;
 
 impl OwnerState {
-    /// Looks for instances by their places: among what clients publish, from one position on, then
-    /// among persistent ones.
+    /// Finds instances by address: among what clients publish, from one position on, then among
+    /// persistent ones.
     pub(crate) fn look_at_signs(
         &self,
         clock: Clock,

@@ -171,7 +171,7 @@ fn clients_are_listed_in_bounded_steps() {
     let nobody = Wanted { text: "no such".to_owned(), ..wanted.clone() };
     let seen = bench.home.cx.conns.look_at_clients(bench.now_ms, 0, &nobody);
     assert!(matches!(seen, InspectionReply::Clients { rows, .. } if rows.is_empty()));
-    // Those that read nothing are found alone.
+    // The filter selects only congested clients.
     let stuck = Wanted { congested: true, ..wanted };
     let conn = bench.client(20_000);
     bench.handle(Message::Congested { conn, congested: true });

@@ -18,7 +18,7 @@ use std::sync::Arc;
 /// The result of a call. The HTTP handler puts it into the format of its API version.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Answer {
-    /// Carried out.
+    /// The call succeeded.
     Done,
     /// The result of `Call::List`: the service's state, and which instances the caller sees.
     Instances {
@@ -32,7 +32,7 @@ pub enum Answer {
     },
     /// The result of `Call::Service`.
     Service(Box<ServiceDetail>),
-    /// The result of `Call::Follow`.
+    /// The result of `Call::Watch`.
     View(Arc<View>),
     /// The number of matching services, and one page of them.
     Found {
@@ -74,21 +74,21 @@ pub enum Answer {
     Refused(Refused),
 }
 
-/// What kind of refusal it is. Each API has an error of its own for it.
+/// The kind of a rejection. Each API has its own error for it.
 ///
 /// Nodes exchange the numbers, which are those of the HTTP statuses that Nacos uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u16)]
 pub enum Reason {
-    /// The request is wrong.
+    /// The request is invalid.
     Invalid = 400,
     /// The user has no permission.
     Forbidden = 403,
-    /// What the request is about does not exist.
+    /// The requested resource does not exist.
     NotFound = 404,
-    /// It exists, but has no such operation.
+    /// The resource exists, but does not support the operation.
     NoSuchOperation = 405,
-    /// It exists already, or has changed meanwhile.
+    /// The resource exists already, or has changed meanwhile.
     Conflict = 409,
     /// The request is too long.
     TooLarge = 413,
@@ -117,13 +117,13 @@ impl Reason {
         self as u16
     }
 
-    /// The reason with this number; an unknown one counts as [`Reason::Failed`].
+    /// The kind with this number; an unknown one counts as [`ErrorKind::Failed`].
     pub fn of(number: u16) -> Self {
         Self::ALL.into_iter().find(|reason| reason.number() == number).unwrap_or(Self::Failed)
     }
 }
 
-/// Why a call is refused.
+/// Why a call is rejected.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Refused {
     pub reason: Reason,
@@ -148,7 +148,7 @@ impl Refused {
         Self { reason, code, text: text.into(), plain: false, cause: None }
     }
 
-    /// By the handler's own checks.
+    /// A rejection by the handler's own checks.
     pub fn invalid(text: impl Into<Cow<'static, str>>) -> Self {
         Self::new(Reason::Invalid, Code::ParameterValidateError, text)
     }

@@ -20,7 +20,7 @@ impl Body {
     }
 }
 
-/// JSON in at most three pieces, so that text encoded once for many clients is not copied into each
+/// JSON in at most three chunks, so that text encoded once for many clients is not copied into each
 /// message.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Json {
@@ -44,7 +44,7 @@ impl Short {
     /// Holds `{"headers":{},"requestId":"<20 digits>","serviceInfo":`, 57 bytes.
     pub const BYTES_MAX: usize = 62;
 
-    /// Joins the pieces, [`Short::BYTES_MAX`] bytes at most.
+    /// Joins the parts, [`InlineBytes::BYTES_MAX`] bytes at most.
     pub fn of(pieces: &[&str]) -> Self {
         let mut short = Self { len: 0, bytes: [0; Self::BYTES_MAX] };
         for piece in pieces {
@@ -61,7 +61,7 @@ impl Short {
 }
 
 impl Json {
-    /// The three pieces in order. Unused ones are empty.
+    /// The three chunks in order. Unused ones are empty.
     pub fn pieces(&self) -> [&[u8]; 3] {
         match self {
             Json::Static(text) => [text.as_bytes(), &[], &[]],

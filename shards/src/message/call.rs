@@ -42,7 +42,7 @@ pub struct Poller {
     pub agent: Box<str>,
 }
 
-/// What must exist for a list of instances. Otherwise the call is refused.
+/// What must exist for a list of instances. Otherwise the call is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Needs {
     /// For clients, an unknown service has no instances.
@@ -109,7 +109,7 @@ pub enum Call {
         edit: Edit,
         mode: Mode,
     },
-    /// The same for many instances, found by `Answer::InstanceRefs`.
+    /// Like `Edit`, for the many instances that `CallResult::InstanceRefs` returned.
     EditMany {
         name: Name,
         places: Vec<Place>,
@@ -157,7 +157,7 @@ pub enum Call {
         name: Name,
         after: u64,
     },
-    /// The caller of this ticket's [`Call::Follow`] has gone: it ends without an answer.
+    /// Cancels this ticket's [`Call::Watch`], which ends without a reply.
     Unfollow,
     /// A page of service names.
     Names {
@@ -190,7 +190,7 @@ pub enum Call {
     Delete {
         name: Name,
     },
-    /// A service's settings and clusters, and if wanted its instances.
+    /// A service's settings and clusters, and optionally its instances.
     Service {
         name: Name,
         with_instances: bool,
@@ -220,7 +220,7 @@ pub enum Call {
     },
 }
 
-/// A service's settings as given by the caller. Texts are JSON; empty means not set.
+/// A service's settings as given by the caller. Strings are JSON; empty means not set.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Settings {
     pub protect_threshold: f32,
@@ -228,7 +228,7 @@ pub struct Settings {
     pub selector: String,
 }
 
-/// A cluster's settings as given by the caller. Texts are JSON; empty means not set.
+/// A cluster's settings as given by the caller. Strings are JSON; empty means not set.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Cluster {
     pub name: String,

@@ -1,4 +1,4 @@
-//! Checked calls, as the core gets them that holds their data.
+//! Validated calls, as sent to the core that holds their data.
 
 use crate::durable::naming::Mode;
 use crate::key::ServiceKey;

@@ -1,4 +1,4 @@
-//! Calls of the config module that are no plain reads.
+//! Calls of the config module other than plain reads.
 
 use crate::durable::applies::Apply;
 use crate::durable::command::{Scope, Sizes};
@@ -18,7 +18,7 @@ pub enum Call {
         request: Box<ConfigRemoveRequest<'static>>,
         by: By,
     },
-    /// An atomic batch. A dry run that passes is answered with `Answer::Done`.
+    /// An atomic batch. A dry run that passes returns `CallResult::Done`.
     Batch {
         batch: Box<BatchRequest>,
         by: By,
@@ -59,7 +59,7 @@ pub enum Call {
         id: Box<str>,
         sizes: Sizes,
     },
-    /// The client of this ticket disconnected: its long poll ends without an answer.
+    /// The client of this ticket disconnected: its long poll ends without a response.
     Leave,
     /// Returns listeners on one core, starting at this position.
     Listeners {
@@ -140,7 +140,7 @@ pub struct By {
     pub client_ip: Box<str>,
     /// Empty while authentication is off.
     pub user: Box<str>,
-    /// One of those for which a handler writes the response.
+    /// One of the purposes for which a handler writes the response.
     pub purpose: Purpose,
 }
 
@@ -162,7 +162,7 @@ pub struct Changed {
 }
 
 impl Changed {
-    /// The name to answer with; the namespace is empty if the client sent none.
+    /// The name for the response; the namespace is empty if the client sent none.
     pub fn name(&self) -> ConfigName<'_> {
         let name = self.key.name();
         let namespace = if self.with_tenant { name.namespace } else { "" };
@@ -186,7 +186,7 @@ pub struct Poll {
     pub client_ip: Box<str>,
     /// Header `Vipserver-Tag`; never blank.
     pub tag: Option<Box<str>>,
-    /// How long to hold the poll if nothing differs; `None`: answer at once.
+    /// How long to hold the poll if nothing differs; `None`: respond immediately.
     pub hold_ms: Option<u32>,
 }
 
@@ -196,6 +196,6 @@ pub struct PollItem {
     pub key: ConfigKey,
     /// As the client sent it; empty if the client has no copy.
     pub md5: Box<str>,
-    /// The client sent a tenant, so the answer contains it.
+    /// The client sent a tenant, so the response contains it.
     pub with_tenant: bool,
 }

@@ -1,4 +1,4 @@
-//! The output of a shard. Carried out in order by `src/node/reactor`, or by the simulation.
+//! The output of a shard. Executed in order by `src/node/reactor`, or by the simulation.
 
 use crate::durable::question::StateQuery;
 use crate::health::check::Check;
@@ -14,7 +14,7 @@ use std::net::SocketAddr;
 /// Why a shard closes a connection. The metrics count each reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum CloseReason {
-    /// The client was silent for the idle time and did not respond to the detection request.
+    /// The client was idle for too long and did not respond to the detection request.
     Ejected,
     /// No ConnectionSetup in time.
     NeverSetUp,
@@ -33,19 +33,19 @@ pub enum CloseReason {
 /// One action for the driver of the shard.
 #[derive(Debug, PartialEq)]
 pub enum Effect {
-    /// Sends a core request. `to` is never the own core. There is always room: at most
-    /// `limits::LaneLimits::requests_max` requests are in flight for each pair of cores.
+    /// Sends a core request. `to` is never the local core. There is always capacity: at most
+    /// `limits::QueueLimits::requests_max` requests are in flight for each pair of cores.
     CoreRequest { to: Owner, core_request: CoreRequest },
-    /// Sends a response or a change to a home core. `to` is never the own core. There is always
-    /// room (see `Shard::drain`).
+    /// Sends a response or a change to a home core. `to` is never the local core. There is always
+    /// capacity (see `Shard::drain`).
     CoreReply { to: Home, core_reply: CoreReply },
-    /// On the Raft core: logs and applies a command. Answered by one
+    /// On the Raft core: logs and applies a command. Leads to one
     /// [`crate::message::Message::Proposed`], whose `to` is this `from`.
     Propose { from: Core, waiter: Waiter, purpose: Purpose, command: Bytes },
-    /// On the Raft core: reads the replicated state. Answered by one
+    /// On the Raft core: reads the replicated state. Leads to one
     /// [`crate::message::Message::StateRead`], whose `to` is this `from`.
     ReadState { from: Core, waiter: Waiter, question: Box<StateQuery> },
-    /// On the Raft core: calls the lock service. Answered by one
+    /// On the Raft core: calls the lock service. Leads to one
     /// [`crate::message::Message::StateRead`] for the waiter's home core.
     Lock { waiter: Waiter, call: Box<LockCall> },
     /// The response to a unary call, on its stream.
@@ -57,13 +57,13 @@ pub enum Effect {
     /// Sends the list of a service to a poller by datagram. The acknowledgement will carry
     /// `number`. Datagrams with the same number contain the same list.
     Datagram { to: SocketAddr, number: u64, list: Bytes },
-    /// Runs a health check on an instance. Answered by one [`crate::message::Message::Checked`].
+    /// Runs a health check on an instance. Leads to one [`crate::message::Message::Checked`].
     Check(Check),
     /// Closes the connection after everything written before was sent.
     Close { conn: ConnKey, reason: CloseReason },
 }
 
-/// Effects, in the order in which they must be carried out.
+/// Effects, in the order in which they must be executed.
 #[derive(Debug, Default)]
 pub struct Effects {
     pub list: Vec<Effect>,

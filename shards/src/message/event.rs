@@ -1,5 +1,5 @@
-//! Changes of instances and configs, one by one, for readers that need more than the latest state.
-//! An owner core writes them into its journal ([`crate::owner::journal`]) while somebody reads it.
+//! Individual changes of instances and configs, for readers that need more than the latest state.
+//! An owner core writes them into its journal ([`crate::owner::journal`]) while it has a reader.
 
 use crate::config::md5::Md5;
 use crate::durable::state::Author;
@@ -34,21 +34,21 @@ impl Kind {
 /// Why an instance has changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cause {
-    /// A client or an operator asked for it.
+    /// A client or an operator requested it.
     Request,
     /// The connection of its client has ended.
     Disconnect,
-    /// Its heartbeats stayed out, or came again.
+    /// Its heartbeats stopped or resumed.
     Heartbeat,
     /// The result of health checks.
     HealthCheck,
-    /// Another node of the cluster has sent it, or has gone.
+    /// Another node of the cluster has sent it, or has departed.
     Node,
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Event {
-    /// When this node took the change in, Unix ms.
+    /// When this node applied the change, Unix ms.
     pub unix_ms: u64,
     pub kind: Kind,
     pub subject: Subject,
@@ -77,7 +77,7 @@ impl Event {
         }
     }
 
-    /// Own bytes and those of its texts. Keys are shared with the tables.
+    /// The size of the event and its strings. Keys are shared with the tables.
     pub fn bytes(&self) -> usize {
         let texts = match &self.subject {
             Subject::Instance { host, .. } => host.text_bytes(),
@@ -106,7 +106,7 @@ impl EventFilter {
     }
 }
 
-/// A place in the journal of one core.
+/// A position in the journal of one core.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Position {
     /// Differs for each journal.
@@ -118,18 +118,18 @@ pub struct Position {
 /// A reader's request for events.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EventRead {
-    /// `None`: the reader begins, and is told where the journal ends.
+    /// `None`: a new reader, which receives the position of the journal's end.
     pub after: Option<Position>,
     pub filter: EventFilter,
 }
 
-/// Events that a reader did not know.
+/// Events that are new to a reader.
 #[derive(Debug, Clone, PartialEq)]
 pub struct EventPage {
     pub events: Vec<Arc<Event>>,
     /// Where to continue.
     pub next: Position,
-    /// Events after the given position are not there any more. The reader goes on at `next`, and
-    /// finds what it missed by reading the state after this answer.
+    /// Events after the requested position were overwritten. The reader continues at `next`, and
+    /// catches up by reading the state after this reply.
     pub is_lost: bool,
 }

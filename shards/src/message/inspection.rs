@@ -36,8 +36,8 @@ pub enum Inspection {
     /// Connections at home here with all data of their setups, starting at this slot. With an id,
     /// only that connection.
     Connections { id: Option<Box<str>>, from: u32 },
-    /// The signs of life of these instances of a service that this core owns. `from`: the publisher
-    /// to start at.
+    /// The health sources of these instances of a service that this core owns. `from`: the
+    /// publisher to start at.
     Signs { service: ServiceKey, places: Vec<Place>, from: u32 },
     /// The ids of these connections, in the same order. Empty where a connection is gone.
     Ids { conns: Vec<ConnKey> },
@@ -58,15 +58,15 @@ pub enum Inspection {
     Followers { which: clients::FollowerFilter, at: clients::Cursor, rows: usize },
     /// The number of these subscribers.
     CountFollowers { which: clients::FollowerFilter, at: clients::Cursor },
-    /// Changes of services owned by this core. Answered when there are some, or after
-    /// [`crate::limits::JOURNAL_HOLD_MS`].
+    /// Changes of services owned by this core. The reply is deferred until there are some, for at
+    /// most [`crate::limits::JOURNAL_HOLD_MS`].
     Events(EventRead),
-    /// The caller of the [`Inspection::Events`] with the same waiter has gone.
+    /// Cancels the [`Inspection::Events`] with the same waiter.
     EventsUnread,
-    /// Whether the names that this core lists have changed since this change; `None`: just its
-    /// number. Answered when they have, or after [`crate::limits::LIST_HOLD_MS`].
+    /// Waits until the names that this core lists have changed since this change number, for at
+    /// most [`crate::limits::LIST_HOLD_MS`]. `None`: returns the current number.
     ListChange { after: Option<u64> },
-    /// The caller of the [`Inspection::ListChange`] with the same waiter has gone.
+    /// Cancels the [`Inspection::ListChange`] with the same waiter.
     ListUnread,
 }
 
@@ -78,7 +78,7 @@ pub struct Wanted {
     /// Only rows whose name contains this text. For a client, its id, address and application are
     /// searched, ignoring case.
     pub text: String,
-    /// Only clients that read nothing, to which nothing is pushed.
+    /// Only congested clients, to which nothing is pushed.
     pub congested: bool,
     /// Only services with an unhealthy instance, with disabled instances only, or with subscribers
     /// but no instances.
@@ -162,7 +162,7 @@ pub enum InspectionReply {
         rows: Vec<clients::AddressRow>,
         next: Option<clients::Cursor>,
     },
-    /// Of `Subscribed` and `Followers`.
+    /// For `Subscribed` and `SubscriberRows`.
     Followers {
         rows: Vec<clients::FollowerRow>,
         next: Option<clients::Cursor>,

@@ -25,7 +25,7 @@ pub enum LockCall {
     },
 }
 
-/// A client's request. The lock service checks the lengths of its texts.
+/// A client's request. The lock service checks the lengths of its strings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LockRequest {
     pub key: LockKey,

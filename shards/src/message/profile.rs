@@ -29,7 +29,7 @@ pub type Abilities = Box<[(Box<str>, bool)]>;
 pub enum Source {
     Sdk,
     Cluster,
-    /// Absent or any other value. Not refused while the server is starting.
+    /// Absent or any other value. Not rejected while the server is starting.
     #[default]
     Other,
 }

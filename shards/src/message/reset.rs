@@ -14,7 +14,7 @@ pub struct Reset {
 #[derive(Debug, Clone, PartialEq)]
 pub enum Which {
     These(Vec<ConnKey>),
-    /// So many, others each time.
+    /// This many connections, chosen round-robin.
     Any(usize),
     /// As many subscribers of services as one request may reach.
     Subscribers,

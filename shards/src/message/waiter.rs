@@ -18,7 +18,7 @@ pub enum Purpose {
     Care,
     /// For a call of the HTTP API, whose handler writes the response.
     Open,
-    /// The same, one of several writes of one call: an import, a removal by ids.
+    /// Like `Http`, for one of several writes of one call: an import, a removal by ids.
     OpenMany,
     /// For a call of the typed API.
     OpenTyped,
@@ -33,7 +33,7 @@ pub struct Waiter {
 
 impl Waiter {
     /// For a call of the HTTP API. Valid for any core request: the response becomes an
-    /// [`crate::message::effect::Effect::Answer`], a typed body as `answer::Answer::Body`.
+    /// [`crate::message::effect::Effect::ApiReply`], a typed body as `CallResult::Body`.
     pub const fn of_ticket(home: Home, ticket: u32) -> Self {
         Self { conn: ConnKey::of_ticket(home, ticket), stream: 1 }
     }
@@ -43,7 +43,7 @@ impl Waiter {
         Self { conn: ConnKey::of_ticket(home, 0), stream: 2 }
     }
 
-    /// For a request of a core's own, whose response is dropped.
+    /// For a core's internal request, whose response is dropped.
     pub const fn nobody(home: Home) -> Self {
         Self { conn: ConnKey::of_ticket(home, 0), stream: 0 }
     }
@@ -54,7 +54,7 @@ impl Waiter {
     }
 }
 
-/// Which response type a query is answered with.
+/// The response type of a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum QueryPurpose {
     /// `QueryServiceResponse`.

@@ -1,4 +1,4 @@
-//! Builds the JSON of answers and pushes of the config module (`config.md` 4 to 7). Contents are
+//! Builds the JSON of responses and pushes of the config module (`config.md` 4 to 7). Contents are
 //! stored escaped in a [`Variant`] and are not copied.
 
 use crate::config::entry::{BEFORE_CONTENT, Variant};
@@ -37,7 +37,7 @@ pub fn not_found(tag: Option<&str>) -> Body {
     Body { kind: "ConfigQueryResponse", json: Json::Owned(out), error_code }
 }
 
-/// The answer to a proposed command of this module.
+/// The response to a proposed command of this module.
 pub fn proposed(purpose: Purpose, outcome: &Result<Answer, Uncommitted>) -> Body {
     let kind = match purpose {
         Purpose::Publish => Kind::ConfigPublish,

@@ -80,7 +80,8 @@ pub fn query(info: Bytes) -> Body {
     Body::new(QUERY_RESPONSE, json)
 }
 
-/// `SubscribeServiceResponse` around a `ServiceInfo` (`View::body`); also answers an unsubscribe.
+/// `SubscribeServiceResponse` around a `ServiceInfo` (`View::body`); also the response to an
+/// unsubscribe.
 pub fn subscribe(info: Bytes) -> Body {
     let before = Short::of(&[BEFORE_INFO]);
     let after = br#","message":"success","success":true}"#.into();
@@ -155,7 +156,7 @@ pub fn adapt(mut body: Body, quirks: Quirks) -> Body {
     body
 }
 
-/// `SetupAckRequest` with the server's abilities. It has no id, and clients do not answer it.
+/// `SetupAckRequest` with the server's abilities. It has no id, and clients do not respond to it.
 pub fn setup_ack(abilities: &[(&str, bool)]) -> Body {
     let mut out = br#"{"headers":{},"abilityTable":{"#.to_vec();
     for (at, (ability, on)) in abilities.iter().enumerate() {
@@ -325,7 +326,7 @@ pub fn failure_as(response: &'static str, code: i32, message: &str) -> Body {
     failure(response, "", RESULT_FAIL, code, message)
 }
 
-/// The response if a request that reads was refused.
+/// The response to a rejected read request.
 pub fn refused(kind: Kind, answer: &message::answer::Answer) -> Body {
     let message::answer::Answer::Refused(refused) = answer else {
         unreachable!("{kind:?} is not answered with {answer:?}")
@@ -375,10 +376,10 @@ fn failure(
     Body { kind: response, json: Json::Owned(out), error_code }
 }
 
-/// Why a request is refused.
+/// Why a gRPC request is rejected.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Refusal {
-    /// True: answered with the request's own response type; false: with `ErrorResponse`.
+    /// True: sent as the request's own response type; false: as `ErrorResponse`.
     pub typed: bool,
     pub result_code: i32,
     pub error_code: i32,
@@ -412,7 +413,7 @@ impl Refusal {
     }
 }
 
-/// The refusal for a limit of [`crate::limits`]: typed, OVER_THRESHOLD, sent with a delay.
+/// The rejection for a limit of [`crate::limits`]: typed, OVER_THRESHOLD, sent with a delay.
 pub(crate) fn over_limit(message: &'static str) -> Refusal {
     let message = Cow::Borrowed(message);
     Refusal { typed: true, result_code: 500, error_code: 503, message }

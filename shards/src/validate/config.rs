@@ -362,7 +362,7 @@ pub fn context<'a>(
     checked_name(parts, rules)
 }
 
-/// Validates the header `Vipserver-Tag` of a listen request. Nacos answers an invalid one with an
+/// Validates the header `Vipserver-Tag` of a listen request. Nacos rejects an invalid one with an
 /// untyped error.
 pub fn listen_tag(tag: Option<&str>) -> Result<Option<&str>, Refusal> {
     let tag = tag.filter(|tag| !is_blank(tag));

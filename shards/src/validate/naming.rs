@@ -67,7 +67,7 @@ impl<'a> Name<'a> {
         self.service.filter(|text| !is_blank(text)).unwrap_or("")
     }
 
-    /// Refuses a part that is too long for a key. Possible only with the parameter check off.
+    /// Rejects a part that is too long for a key. Possible only with the parameter check off.
     pub(crate) fn check_fits(self) -> Result<(), Refusal> {
         let parts = [
             ("namespaceId/tenant", self.namespace()),

@@ -36,7 +36,7 @@ pub enum Found {
 }
 
 impl Found {
-    /// The variant to answer with.
+    /// The variant to respond with.
     pub fn variant(&self) -> Option<&Variant> {
         match self {
             Found::Formal(entry) => entry.formal.as_ref(),
@@ -90,7 +90,7 @@ pub fn entry(
     Ok(tables.get(name))
 }
 
-/// Checks that the log was replayed. Before that, the answer "no such config" would be wrong and
+/// Checks that the log was replayed. Before that, a "no such config" response would be wrong and
 /// make clients delete their copies.
 ///
 /// # Errors

@@ -31,7 +31,7 @@ fn town() -> Identities {
     all
 }
 
-/// Who may do what: user × resource × action.
+/// The decision for each user × resource × action.
 #[test]
 fn the_matrix() {
     let all = town();
