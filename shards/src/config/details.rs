@@ -1,5 +1,5 @@
-//! The texts stored with a config besides its content and MD5. Queries rarely need them, so they
-//! are packed into one allocation.
+//! The string attributes of a config, besides its content and MD5. Queries rarely need them, so
+//! they are packed into one allocation.
 
 use crate::codec::{DecodeError, Reader, Writer};
 
@@ -9,12 +9,12 @@ pub const TEXT: &str = "text";
 /// The values of Nacos' `ConfigType`.
 const TYPES: [&str; 8] = ["properties", "xml", "json", TEXT, "html", "yaml", "toml", "unset"];
 
-/// The type to store for a given one.
+/// The type to store for the requested one.
 pub fn config_type(given: Option<&str>) -> &str {
     given.filter(|given| TYPES.contains(given)).unwrap_or(TEXT)
 }
 
-/// The texts (`config.md` 2, 3.1), borrowed. Missing ones are empty.
+/// The attributes of a config (`config.md` 2, 3.1), borrowed. Missing ones are empty.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Details<'a> {
     /// `type`, one of Nacos' types.
@@ -49,7 +49,7 @@ impl<'a> Details<'a> {
         ]
     }
 
-    /// The length of all texts.
+    /// The total length of all fields.
     pub fn bytes(&self) -> usize {
         self.texts().iter().map(|text| text.len()).sum()
     }
@@ -75,7 +75,7 @@ impl<'a> Details<'a> {
     }
 }
 
-/// The encoded texts, in one allocation.
+/// The encoded fields, in one allocation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Packed(Box<[u8]>);
 
@@ -87,15 +87,15 @@ impl Packed {
         Self(writer.finish().into_boxed_slice())
     }
 
-    /// `config_type` and `encrypted_data_key`, which every answer contains. They are stored first,
-    /// so the others are not decoded.
+    /// `config_type` and `encrypted_data_key`, which every response contains. They are stored
+    /// first, so the others are not decoded.
     pub fn answered(&self) -> (&str, &str) {
         let mut reader = Reader::new(&self.0);
         let mut text = || reader.text().expect("only what was written is kept");
         (text(), text())
     }
 
-    /// Decodes all texts.
+    /// Decodes all fields.
     pub fn get(&self) -> Details<'_> {
         Details::read(&mut Reader::new(&self.0)).expect("only what was written is kept")
     }

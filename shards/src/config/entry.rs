@@ -40,14 +40,14 @@ pub struct Variant {
     pub id: u64,
     /// Unix milliseconds.
     pub created_ms: u64,
-    /// Unix milliseconds; `lastModified` of answers.
+    /// Unix milliseconds; `lastModified` in responses.
     pub modified_ms: u64,
     details: Packed,
-    /// Only for gray variants: members that answers contain in addition.
+    /// Additional response fields of a gray variant.
     marks: Option<Box<Marks>>,
 }
 
-/// The members `beta` and `tag` of answers with a gray variant.
+/// The `beta` and `tag` fields of a response with a gray variant.
 #[derive(Debug, Clone, PartialEq)]
 struct Marks {
     is_beta: bool,
@@ -78,8 +78,7 @@ pub struct Draft<'a> {
 /// The part of a `ConfigQueryResponse` before the content.
 pub const BEFORE_CONTENT: &str = r#"{"resultCode":200,"errorCode":0,"content":""#;
 
-/// Bytes of the members after the content with the longest numbers, so that one allocation is
-/// enough.
+/// Maximum size of the fixed fields after the content, so that one allocation is enough.
 const AFTER_CONTENT_BYTES: usize = 160;
 
 impl Variant {
@@ -103,9 +102,9 @@ impl Variant {
         }
     }
 
-    /// The part of a `ConfigQueryResponse` after the content, some 140 bytes. Built for each
-    /// answer: stored with each config it would add a quarter to the memory of a content of 1 KiB,
-    /// and building it costs far less than the system calls of a query.
+    /// The part of a `ConfigQueryResponse` after the content, about 140 bytes. Built per response:
+    /// storing it would add a quarter to the memory of a 1 KiB config, and building it costs far
+    /// less than the system calls of a query.
     pub fn after_content(&self) -> Vec<u8> {
         let (config_type, data_key) = self.details.answered();
         let tag = self.marks.as_ref().and_then(|marks| marks.tag.as_deref());
@@ -184,7 +183,7 @@ pub(crate) fn sort(grays: &mut [Gray]) {
     grays.sort_by(|a, b| b.priority.cmp(&a.priority).then_with(|| a.name.cmp(&b.name)));
 }
 
-/// URL-encodes a tag, as answers contain it.
+/// URL-encodes a tag for a response.
 pub fn encoded(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     long_poll::write_encoded(&mut out, text);

@@ -25,7 +25,7 @@ const BLOCK_ITEMS_MIN: usize = 64;
 /// ([`ConfigName::fits`]).
 const BETWEEN: u8 = 0;
 
-/// Appended to a prefix, sorts after all texts with that prefix: UTF-8 never contains this byte.
+/// Appended to a prefix, sorts after all strings with that prefix: UTF-8 never contains this byte.
 const BEHIND: u8 = 0xff;
 
 /// The sorted names, immutable for readers. Cloning takes some 50 µs for a million names.
@@ -239,7 +239,7 @@ impl Writer {
     }
 }
 
-/// Moves the cursor to the next text; `None` at the end.
+/// Moves the cursor to the next name; `None` at the end.
 fn ahead(cursor: Option<Cursor<'_>>) -> Option<Cursor<'_>> {
     cursor.and_then(|mut cursor| cursor.step().then_some(cursor))
 }

@@ -2,7 +2,7 @@
 //!
 //! If a filter compares names only, any core can search the sorted names: [`NameRanges`] if the
 //! matches are contiguous, [`NameScan`] if not. All other filters need a [`FullScan`] of the
-//! tables, which is work for a thread beside the cores.
+//! tables, which runs on a background thread.
 
 use crate::auth::private::HiddenConfigs;
 use crate::config::class::is_encoded_group;
@@ -128,8 +128,8 @@ impl PartialOrd for Row {
 
 impl FullScan {
     /// Checks every config, and keeps the `keep` matches with the lowest row ids: enough for a
-    /// page, however many match. Takes some 0.7 µs a config among a million, and another for each
-    /// KiB where contents are compared: work for a thread beside the cores.
+    /// page, however many match. Takes about 0.7 µs per config among a million, and as much per KiB
+    /// of compared content, so it must run on a background thread.
     pub fn through(tables: &Tables, keep: usize, matches: impl Fn(&Entry) -> bool) -> Self {
         let mut walk = Self { keep, total: 0, found: BinaryHeap::new() };
         for slot in 0..SLOTS {

@@ -19,7 +19,7 @@ const BYTES_MAX: usize = 4_096;
 /// The switches for long polls.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Switches {
-    /// `fixedDelayTime`: a poll is answered this much before the client's timeout, ms.
+    /// `fixedDelayTime`: how long before the client's timeout a poll completes, ms.
     pub early_ms: i64,
     /// `MIN_LONG_POOLING_TIMEOUT`: minimal hold time of a poll, ms.
     pub hold_ms_min: i64,

@@ -251,7 +251,7 @@ struct NamesWriter {
 impl NamesWriter {
     fn publish(&mut self, published: &ArcSwap<Names>) {
         // Nothing was added or removed, and the tables were not cleared, which leaves no entry in
-        // `renamed`.
+        // `changes`.
         if self.renamed.is_empty() && published.load().len() == self.names.len() {
             return;
         }

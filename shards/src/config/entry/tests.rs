@@ -11,7 +11,7 @@ fn text(variant: &Variant) -> String {
     String::from_utf8(found.json.pieces().concat()).unwrap()
 }
 
-/// Equal, member for member, to recorded answers of the Java server 3.1.1.
+/// Equal, field for field, to recorded responses of the Java server 3.1.1.
 #[test]
 fn answers_are_the_reference_servers() {
     let details = Details { config_type: "yaml", ..Details::default() };

@@ -23,7 +23,7 @@ pub fn normalize(addresses: &str) -> Result<String, AddressError> {
     Ok(list::words_or_all(addresses).map(checked).collect::<Result<Vec<_>, _>>()?.join(","))
 }
 
-/// Also reads the lists that other servers have stored as they were typed.
+/// Whether the list contains the client. Also accepts unnormalized lists stored by other servers.
 pub(super) fn contains(addresses: &str, client: &str) -> bool {
     let address = parse(client);
     // Only IPv6 has several spellings.

@@ -8,14 +8,14 @@ pub struct Pattern {
     text: String,
     /// The text between the wildcards; `None`: no wildcards.
     pieces: Option<Pieces>,
-    /// If set, `text` and `pieces` are in ASCII lower case.
+    /// If set, `text` and `segments` are in ASCII lower case.
     ignores_case: bool,
 }
 
 #[derive(Debug, Clone)]
 struct Pieces {
     first: Box<[u8]>,
-    /// Never contains an empty piece.
+    /// Never contains an empty segment.
     between: Box<[Finder<'static>]>,
     last: Box<[u8]>,
 }
@@ -56,7 +56,7 @@ impl Pattern {
         }
     }
 
-    /// The same pattern, for texts in any ASCII case.
+    /// The same pattern, ignoring ASCII case.
     pub(super) fn ignoring_case(&self) -> Self {
         let text = self.text.to_ascii_lowercase();
         let lower = if self.pieces.is_some() { Self::of(&text) } else { Self::exact(&text) };
@@ -67,7 +67,7 @@ impl Pattern {
         self.text.is_empty()
     }
 
-    /// The contiguous part of sorted texts that matches; `None`: the matches are not contiguous.
+    /// The range of sorted names that match; `None` if the matches are not contiguous.
     pub(super) fn stretch(&self) -> Option<NameRange<'_>> {
         if self.ignores_case {
             return None;
@@ -84,7 +84,7 @@ impl Pattern {
         }
     }
 
-    /// The prefix that all matching texts have.
+    /// The prefix of all matching strings.
     pub(super) fn beginning(&self) -> &str {
         match self.pieces {
             _ if self.ignores_case => "",
@@ -93,13 +93,13 @@ impl Pattern {
         }
     }
 
-    /// Whether a text matches: the first and the last piece at its ends, the others between them in
-    /// order. Takes at most the text's length for each piece; some 10 ns for each in a name.
+    /// Whether a string matches: the first and last segment at its ends, the others between them in
+    /// order. Each segment costs at most the string's length, about 10 ns for a name.
     pub fn matches(&self, text: &str) -> bool {
         self.matches_bytes(text.as_bytes())
     }
 
-    /// As [`Pattern::matches`], for the bytes of a text.
+    /// Like [`Pattern::matches`], for bytes.
     pub(super) fn matches_bytes(&self, text: &[u8]) -> bool {
         match self.ignores_case && text.iter().any(u8::is_ascii_uppercase) {
             true => self.matches_verbatim(&text.to_ascii_lowercase()),
@@ -121,7 +121,7 @@ impl Pattern {
     }
 }
 
-/// A contiguous part of sorted texts.
+/// A contiguous range of sorted names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum NameRange<'a> {
     All,

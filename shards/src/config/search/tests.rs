@@ -67,7 +67,7 @@ fn walked(tables: &Tables, filter: &Filter) -> Vec<ConfigKey> {
     keys
 }
 
-/// Checks that a name scan finds the wanted keys, all or one page of them.
+/// Checks that a name scan finds the expected keys, all or one page of them.
 fn sieved(tables: &Tables, filter: &Filter, wanted: &[ConfigKey]) {
     for (all_max, slice) in [(usize::MAX, usize::MAX), (wanted.len(), 7), (7, 100)] {
         let mut sieve = NameScan::of(filter, tables, all_max, 7..12).expect("names alone decide");
