@@ -1,12 +1,12 @@
-//! Distro: how the nodes of a cluster keep each other's ephemeral instances.
+//! Distro: replication of ephemeral instances between the nodes of a cluster.
 //!
 //! Each node is responsible for what its own clients publish, and sends every change to all others.
-//! An owner core collects the changes of its services (`exchange`), another one takes them in
-//! ([`OwnerState`](crate::owner::OwnerState)). Both keep a digest for each slot of services
-//! ([`digests`]). Where the digests of two nodes differ, the responsible node sends that slot as a
-//! whole. So a lost message costs seconds, not correctness. [`peers`] makes the decisions about
-//! other nodes. Changes and repairs travel on each core's own [`link`]s or, before cluster version
-//! 3, through [`peers`].
+//! An owner core collects the changes of its services (`exchange`), and the peer's owner core
+//! applies them ([`OwnerState`](crate::owner::OwnerState)). Both keep a digest for each slot of
+//! services ([`digests`]). Where the digests of two nodes differ, the responsible node sends that
+//! slot in full, so a lost message costs seconds, not correctness. [`peers`] makes the decisions
+//! about other nodes. Changes and repairs travel on each core's own [`link`]s or, before cluster
+//! version 3, through [`peers`].
 
 pub mod assessment;
 pub mod control;
@@ -32,8 +32,8 @@ use bytes::Bytes;
 /// A request of the cluster's links to an owner core.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Request {
-    /// The changes since the last request. Answered when there are some, or when it is time to
-    /// compare digests.
+    /// The changes since the last request. The reply is deferred until there are some, or digests
+    /// are due.
     Changes,
     /// Compare digests soon.
     Compare,
@@ -46,37 +46,37 @@ pub enum Request {
     /// A page of a snapshot: what clients publish, those of other nodes too, in services from this
     /// position on. The first page restarts the recording for [`Request::Edits`].
     Published { from: u32 },
-    /// What clients of another node publish, in services from this position on.
+    /// The publications of another node's clients, in services from this position on.
     Held { peer: Peer, from: u32 },
-    /// Take over items of another node, and compare digests if there are some.
+    /// Apply another node's items, and compare digests if present.
     Take { peer: Peer, items: Items, digests: Option<Digests> },
-    /// The nodes that answer now.
+    /// The nodes that are currently reachable.
     Members(Members),
-    /// What follows from this node's assessment.
+    /// The conclusions of this node's assessment.
     Reachability(Reachability),
     /// The conditions for retention.
     Conditions,
-    /// Carry out a call that the node `from` has handed over (`call`).
+    /// Execute a call that the node `from` has forwarded.
     Carry { from: u64, call: Bytes },
-    /// Pass a question on to another node.
+    /// Forward a query to another node.
     Ask { to: u64, question: Bytes },
-    /// The answer to a call that was handed over; `None` if that failed.
+    /// The response to a forwarded call; `None` if forwarding failed.
     Answered { call: u32, answer: Option<Bytes> },
-    /// Another node has gone, or is back. While it is gone, what a client registers replaces what
-    /// that node has sent of the same address.
+    /// Another node has departed or returned. While it is away, a client's registration replaces
+    /// that node's instance at the same address.
     Departed { peer: Peer, is_gone: bool },
-    /// Drop what is known from another node, in services from this position on.
+    /// Remove another node's publications, in services from this position on.
     Forget { peer: Peer, from: u32, part: Part },
-    /// About a link of this core.
+    /// A request about one of this core's links.
     Link(LinkRequest),
 }
 
-/// Which of the instances to drop that another node has sent.
+/// Which of another node's instances to remove.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Part {
     /// Those that clients of other nodes publish too: they have moved.
     Moved,
-    /// Those of HTTP clients that can use other nodes, and have not done so for this time.
+    /// Those of HTTP clients that can use other nodes, and have been idle for this time.
     Silent {
         silence_ms: u64,
     },
@@ -91,20 +91,20 @@ pub enum Part {
 /// The response to a [`Request`].
 #[derive(Debug, Clone, PartialEq)]
 pub enum Reply {
-    /// The items, the digests behind them if it is time to compare, and calls to hand over.
+    /// The items, the digests after them if a comparison is due, and calls to forward.
     Changes {
         items: Items,
         digests: Option<Digests>,
         calls: Vec<Handover>,
     },
-    /// For [`Request::Changes`]: the state of links, and calls to hand over.
+    /// For [`Request::Changes`]: the state of links, and calls to forward.
     Reports {
         reports: Vec<LinkReport>,
         calls: Vec<Handover>,
     },
     Link(LinkReply),
     /// Items, and where to continue; for [`Request::Slots`], [`Request::Published`] and
-    /// [`Request::Held`].
+    /// [`Request::Retained`].
     Slots {
         items: Items,
         next: Option<u32>,
@@ -113,38 +113,38 @@ pub enum Reply {
     Taken {
         differ: Vec<u16>,
     },
-    /// Where to continue, how many services lose too much at once, and how many publications are
-    /// not in the part.
+    /// Where to continue, how many services would lose too much at once, and how many publications
+    /// are outside the scope.
     Forgotten {
         next: Option<u32>,
         halved: u32,
         kept: u32,
     },
     Conditions(Conditions),
-    /// The answer to a call of another node.
+    /// The response to a call that another node forwarded.
     Carried {
         answer: Bytes,
     },
-    /// The answer of another node to a question.
+    /// Another node's response to a query.
     Heard {
         answer: Bytes,
     },
-    /// Noted.
+    /// An acknowledgement without data.
     Done,
 }
 
-/// A call that another node must carry out.
+/// A call that another node must execute.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Handover {
     pub to: u64,
     /// Its number on this core.
     pub call: u32,
-    /// The slot of its service; [`QUESTION`] if it is a question to the whole node.
+    /// The slot of its service, or [`QUERY_SLOT`] for a query to the whole node.
     pub slot: u16,
     pub bytes: Bytes,
 }
 
-/// Stands where calls have the slot of their service.
+/// Takes the place of the service's slot in a query to the whole node.
 pub const QUESTION: u16 = u16::MAX;
 impl Handover {
     /// The call as it is sent to another node.
@@ -166,7 +166,7 @@ pub const REPLY_BYTES: usize = 256 << 10;
 /// One encoded item and its slot.
 pub type Item = (u16, Bytes);
 
-/// The nodes that answer, this one among them.
+/// The reachable nodes, including this one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Members {
     pub own: u64,
@@ -174,8 +174,8 @@ pub struct Members {
 }
 
 impl Members {
-    /// The node responsible for a client, if it is not this one. By rendezvous hashing: when a node
-    /// comes or goes, only the clients move that it had or gets.
+    /// The node responsible for a client, if it is not this one. Uses rendezvous hashing: when a
+    /// node joins or leaves, only the clients that it gains or loses move.
     pub fn other(&self, ip: &str, port: i32) -> Option<u64> {
         let client = hash_of(ip, port);
         let node = *self.nodes.iter().max_by_key(|node| mix(client ^ mix(**node)))?;

@@ -240,7 +240,7 @@ impl Inputs<'_> {
         self.nodes(|voter| voter.is_starting() || has_complete && lacks_instances(voter))
     }
 
-    /// For a node that is not isolated.
+    /// The visibility of a node that is not isolated.
     fn visibility(&self, has_unreachable: bool) -> Visibility {
         match has_unreachable {
             _ if self.any_is(Presence::Missing) || self.any_is(Presence::Syncing) => {
@@ -265,7 +265,7 @@ impl Assessment {
         self.is_in_minority && self.report.lists == Lists::Isolated
     }
 
-    /// The assessment at `now_ms`. The previous one only tells how long each condition has held.
+    /// The assessment at `now_ms`. The previous one only provides how long each condition has held.
     pub fn next(&self, now_ms: u64, inputs: &Inputs<'_>) -> Self {
         let presence = |voter: &Voter<'_>| voter.presence(inputs.voters);
         let (has_quorum, is_connected) = (inputs.has_quorum(), inputs.is_connected());

@@ -18,7 +18,8 @@ const CORE_LINKS: u8 = 14;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Stage {
     All,
-    /// Those of services that would lose too much at once, and those of [`Stage::SlowRedo`].
+    /// Those of services that would lose too much at once, and those of
+    /// [`RetentionStage::SlowRedo`].
     Spared,
     /// Those whose clients register again late.
     SlowRedo,
@@ -30,13 +31,13 @@ pub struct Expiry {
     pub stage: Stage,
     /// Time until the stage ends.
     pub left_ms: u32,
-    /// Time until [`Stage::SlowRedo`] ends.
+    /// Time until [`RetentionStage::SlowRedo`] ends.
     pub slow_left_ms: u32,
     /// Time since the node's last message.
     pub elapsed_ms: u32,
 }
 
-/// The end of the held items.
+/// The end of the retained items.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HeldEnd {
     /// The sender received every instance from its peers when it started.
@@ -51,7 +52,7 @@ pub enum Control {
     HeldExpiry { run: Run, expiry: Expiry },
     /// For a starting node: an item of a departed node, to be listed for this time.
     Held { run: Run, left_ms: u32, item: Bytes },
-    /// All held items were sent. `None` if the sender is an older node, which cannot relay.
+    /// All retained items were sent. `None` if the sender is an older node, which cannot relay.
     HeldAll(Option<HeldEnd>),
     /// From a starting node: requests the publications of all nodes but these, which it has.
     RelayRequest { synced: Vec<u64> },
@@ -62,7 +63,7 @@ pub enum Control {
 }
 
 impl Control {
-    /// Encodes it as an item. Only [`Control::Held`] has a meaningful slot.
+    /// Encodes the message as an item. Only [`Control::Retained`] has a meaningful slot.
     pub fn to_item(&self, slot: u16) -> Item {
         let mut bytes = Vec::new();
         match self {

@@ -42,7 +42,7 @@ enum ReportKey {
 struct Incoming {
     peer: Peer,
     slots: SlotRange,
-    /// The slots that have arrived whole on this link. One that still differs has a publication
+    /// The slots that have arrived in full on this link. One that still differs has a publication
     /// that this node rejects, as when two other nodes have the same HTTP client.
     repaired: BTreeSet<u16>,
 }
@@ -121,7 +121,7 @@ impl<W> CoreLinks<W> {
         self.is_stopping = true;
     }
 
-    /// Notes the response to a link's last message, and the task that waits for the next one.
+    /// Records the response to a link's last message, and the task that waits for the next one.
     pub fn wait(&mut self, link: u32, response: Option<Bytes>, waiter: W) {
         self.is_ready = true;
         let Some(outgoing) = self.outgoing.get_mut(&link) else { return self.orphans.push(waiter) };
@@ -218,7 +218,7 @@ impl<W> CoreLinks<W> {
         self.incoming.get(&connection).map(|link| (link.peer, link.slots))
     }
 
-    /// Notes the items that have arrived on a connection.
+    /// Records the items that have arrived on a connection.
     pub fn received(&mut self, connection: u64, items: &Items) {
         if let Some(link) = self.incoming.get_mut(&connection) {
             let heads = items.iter().filter(|(_, item)| item::is_whole(item));
@@ -251,7 +251,7 @@ impl<W> CoreLinks<W> {
     }
 }
 
-/// What concerns a range of slots; `None` if nothing does.
+/// The items and digests of a range of slots; `None` if there are none.
 fn part(core: Core, slots: SlotRange, items: &Items, digests: Option<&Digests>) -> Option<Waiting> {
     let select = |(slot, bytes): &Item| match item::is_for_all(bytes) {
         true => Some((slots.first, bytes.clone())),

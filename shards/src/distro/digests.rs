@@ -1,4 +1,4 @@
-//! Digests of slots: two nodes that know the same publications have the same digests.
+//! Digests of slots: two nodes that have the same publications have the same digests.
 
 use super::Digests;
 use super::item::Origin;
@@ -42,7 +42,7 @@ impl SlotDigests {
         Digests { first: self.first as u16, digests: self.digests.clone() }
     }
 
-    /// The slots whose digests are others. Slots of other cores are left out.
+    /// The slots whose digests differ from `remote`. Slots of other cores are ignored.
     pub fn differ(&self, others: &Digests) -> Vec<u16> {
         let (own_first, first) = (self.first as usize, usize::from(others.first));
         let begin = own_first.max(first);
@@ -61,8 +61,8 @@ impl SlotDigests {
     }
 }
 
-/// The slot of a service, and the number that stands for a publication. Must be the same on every
-/// node and version.
+/// The slot of a service, and the fingerprint of a publication. Must be the same on every node and
+/// version.
 fn print(service: &ServiceKey, client: Origin, version: u32) -> (u32, u64) {
     let (slot, hash) = hash_of(service);
     let own =

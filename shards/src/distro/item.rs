@@ -1,4 +1,4 @@
-//! What one client publishes for one service, as sent to other nodes.
+//! Replication items: what one client publishes for one service, encoded for other nodes.
 
 use super::Item;
 use super::registration::Registration;
@@ -10,7 +10,7 @@ use bytes::{Buf, Bytes};
 /// Encoded items, each with its slot.
 pub type Items = Vec<Item>;
 
-/// A client as the node calls it that is responsible for it. Unique as long as that node runs.
+/// A client's id on the node that is responsible for it. Unique while that node runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Origin {
     /// The client's home core or, if it sends heartbeats, its owner core.
@@ -61,29 +61,29 @@ pub enum Change {
         service: ServiceKey,
         client: Origin,
     },
-    /// What was registered at this address before is over. Only of clients over HTTP.
+    /// Earlier registrations of this address have ended. Only for HTTP clients.
     Ended {
         service: ServiceKey,
         ip: Box<str>,
         port: i32,
         end: Registration,
     },
-    /// A client has deregistered this address, of which there were only retained publications.
+    /// A client has deregistered this address, which had only retained publications.
     Released {
         service: ServiceKey,
         ip: Box<str>,
         port: i32,
     },
-    /// The items that follow, all of the same slot and as many as said, are all there is in it.
+    /// The next `items` items are the complete contents of their slot.
     Whole {
         items: u32,
     },
-    /// Clients of the sender have seen revisions up to this one. Those that come from there take
-    /// a list for outdated whose revision is lower.
+    /// The sender's clients have seen revisions up to this one. After moving here, they would
+    /// ignore a list with a lower revision.
     Shown {
         revision: u64,
     },
-    /// The sender's time. Clocks of nodes disagree, and the latest registration of a client counts.
+    /// The sender's time. Clocks differ between nodes, and a client's latest registration wins.
     Clock {
         unix_ms: u64,
     },
@@ -93,7 +93,7 @@ const PUT: u8 = 1;
 const PUT_BATCH: u8 = 2;
 const GONE: u8 = 3;
 const WHOLE: u8 = 4;
-/// Older nodes leave these out. The missing numbers are those of `control`.
+/// Older nodes skip these kinds. The missing numbers belong to `control`.
 const SHOWN: u8 = 7;
 const ENDED: u8 = 8;
 const CLOCK: u8 = 9;
@@ -106,7 +106,7 @@ pub fn put(
     version: u32,
     publication: &Publication,
 ) -> Vec<u8> {
-    // Other nodes show what this one shows. An instance that is hidden leaves an empty batch.
+    // Only visible instances are replicated. A hidden instance leaves an empty batch.
     let shown = publication.shown().count();
     let is_batch = matches!(publication, Publication::Batch(_)) || shown == 0;
     let mut writer = begin(if is_batch { PUT_BATCH } else { PUT }, service, client);
@@ -118,7 +118,7 @@ pub fn put(
     writer.finish()
 }
 
-/// Encodes that a client publishes a service no more.
+/// Encodes the removal of a client's publication.
 pub fn gone(service: &ServiceKey, client: Origin) -> Vec<u8> {
     begin(GONE, service, client).finish()
 }
@@ -144,7 +144,7 @@ pub fn released(service: &ServiceKey, ip: &str, port: i32) -> Vec<u8> {
     writer.finish()
 }
 
-/// Encodes the head of a whole slot.
+/// Encodes the header of a full slot.
 pub fn whole(items: u32) -> Vec<u8> {
     let mut writer = Writer::with_capacity(8);
     writer.u8(WHOLE);
@@ -152,12 +152,12 @@ pub fn whole(items: u32) -> Vec<u8> {
     writer.finish()
 }
 
-/// Whether [`whole`] has made this item.
+/// Whether the item was encoded by [`full_slot`].
 pub fn is_whole(item: &[u8]) -> bool {
     item.first() == Some(&WHOLE)
 }
 
-/// Encodes the highest revision that was shown to clients.
+/// Encodes the highest revision that was served to clients.
 pub fn shown(revision: u64) -> Vec<u8> {
     let mut writer = Writer::with_capacity(10);
     writer.u8(SHOWN);
@@ -173,7 +173,7 @@ pub fn clock(unix_ms: u64) -> Vec<u8> {
     writer.finish()
 }
 
-/// Whether [`shown`] or [`clock`] has made this item. It is for all cores.
+/// Whether the item is for all cores: one encoded by [`served_revision`] or [`clock`].
 pub fn is_for_all(item: &[u8]) -> bool {
     matches!(item.first(), Some(&(SHOWN | CLOCK)))
 }
@@ -197,7 +197,7 @@ fn put_name(writer: &mut Writer, service: &ServiceKey) {
 /// Decodes an item.
 ///
 /// # Errors
-/// What is wrong with the bytes.
+/// The item is truncated or malformed.
 pub fn read(bytes: &[u8]) -> Result<Change, DecodeError> {
     let mut reader = Reader::new(bytes);
     let kind = reader.u8()?;
@@ -253,7 +253,7 @@ pub fn read(bytes: &[u8]) -> Result<Change, DecodeError> {
     Ok(Change::Put { service, client, version, publication: Box::new(publication) })
 }
 
-/// Joins items, for the way to another node or for a file.
+/// Packs items into one buffer, for another node or for a file.
 pub fn pack(items: &Items) -> Vec<u8> {
     let bytes: usize = items.iter().map(|(_, item)| item.len() + 6).sum();
     let mut packed = Vec::with_capacity(bytes + 8);
@@ -266,7 +266,7 @@ pub fn pack(items: &Items) -> Vec<u8> {
     packed
 }
 
-/// Joins what [`pack`] has joined.
+/// Concatenates several outputs of [`pack`].
 pub fn join(packed: &[Bytes]) -> Vec<u8> {
     let count = |mut packed: Bytes| packed.try_get_u32_le().unwrap_or(0);
     let items: u32 = packed.iter().cloned().map(count).sum();
@@ -276,7 +276,7 @@ pub fn join(packed: &[Bytes]) -> Vec<u8> {
     joined
 }
 
-/// Splits what [`pack`] joined; the rest stays in `packed`. `None` if it is cut off.
+/// The inverse of [`pack`]; trailing bytes stay in `packed`. `None` if it is truncated.
 pub fn unpack(packed: &mut Bytes) -> Option<Items> {
     let mut items = Vec::new();
     for _ in 0..packed.try_get_u32_le().ok()? {

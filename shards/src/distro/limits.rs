@@ -29,7 +29,8 @@ pub const LINKS_DOWN_REPORT_MS: u64 = 15_000;
 /// a cluster accepts at least 1,000 returning clients per second.
 pub const RETURN_MS: u64 = 1;
 
-/// Retained publications from which on the retention lasts as long as their clients return.
+/// Minimum number of retained publications for which retention is extended while their clients
+/// return.
 pub const RETURNING_MIN: u32 = 100;
 
 /// Milliseconds after which returning clients no longer extend a retention.
@@ -39,7 +40,7 @@ pub const RETURN_WAIT_MS_MAX: u64 = 900_000;
 /// gives up its health checks. Longer than the age of a peer's report.
 pub const INCOMPLETE_REPORT_MS: u64 = 3_000;
 
-/// Milliseconds for which they may be missing before this node is not ready.
+/// Milliseconds for which a member's instances may be missing before this node is not ready.
 pub const INCOMPLETE_UNREADY_MS: u64 = 10_000;
 
 /// Milliseconds for which another node must have been complete to take over this node's clients.
@@ -56,7 +57,7 @@ pub const LEADER_TRANSFER_MS: u64 = 2_000;
 /// Milliseconds after the return of a quorum in which nothing expires yet, at most.
 pub const RECONNECT_GRACE_MS: u64 = 15_000;
 
-/// The same, as a multiple of the time for which the node was isolated.
+/// The reconnect grace period, as a multiple of the time for which the node was isolated.
 pub const RECONNECT_GRACE_FACTOR: u64 = 10;
 
 /// Milliseconds in which an HTTP client that has left one node arrives from another. If that node's
@@ -66,5 +67,5 @@ pub const HANDOVER_MS: u64 = MEMBER_SILENCE_MS + DISTRO_COMPARE_MS;
 /// A peer's revision that is ahead of the clock by more than this stems from a wrong clock.
 pub const REVISION_LEAP_MS: u64 = 5_000;
 
-/// Milliseconds between sweeps for the silent HTTP clients of a departed node.
+/// Milliseconds between sweeps for the idle HTTP clients of a departed node.
 pub const SILENT_SWEEP_MS: u64 = 2_000;

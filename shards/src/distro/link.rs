@@ -56,7 +56,7 @@ impl SlotRange {
         [self.first.to_le_bytes(), self.end.to_le_bytes()].concat()
     }
 
-    /// `None` if the bytes are truncated or no range of slots.
+    /// `None` if the bytes are truncated or not a valid range of slots.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let &[a, b, c, d] = bytes.first_chunk()?;
         let (first, end) = (u16::from_le_bytes([a, b]), u16::from_le_bytes([c, d]));
@@ -72,8 +72,8 @@ pub enum LinkRequest {
     Enable,
     /// Starts to queue changes for a link. `is_synced`: the peer serves, or has had all slots.
     Open { link: u32, slots: SlotRange, is_synced: bool },
-    /// The next message of a link, given the response to the previous one. Answered when there is
-    /// one, or when the link is closed.
+    /// The next message of a link, given the response to the previous one. The reply is deferred
+    /// until there is one, or the link is closed.
     Next { link: u32, response: Option<Bytes> },
     /// Closes an outgoing link.
     Close { link: u32 },
@@ -114,7 +114,7 @@ pub enum LinkReport {
     Closed { link: u32, is_overflow: bool },
     /// Incoming: these slots differ from the sender's digests.
     Verified { connection: u64, differ: Vec<u16> },
-    /// Incoming.
+    /// An incoming link has ended.
     Ended { connection: u64 },
 }
 

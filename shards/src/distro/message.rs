@@ -1,4 +1,4 @@
-//! The messages between nodes about publications, and their answers.
+//! Replication messages between nodes, and their responses.
 
 use super::Digests;
 use super::item::{self, Items};
@@ -24,14 +24,13 @@ impl Encoded {
         self.digests.len()
     }
 
-    /// The slot behind the last one.
+    /// One past the last slot.
     pub fn end(&self) -> u16 {
         self.first + (self.digests.len() / DIGEST_BYTES) as u16
     }
 }
 
-/// Makes a message of items that [`item::pack`] has joined, and of digests whose slots follow each
-/// other.
+/// Builds a message from outputs of [`item::pack`] and digests of consecutive slots.
 pub fn encode(mut packed: Vec<Bytes>, digests: &[Encoded]) -> Bytes {
     if packed.len() == 1 && digests.is_empty() {
         return packed.remove(0);
@@ -44,7 +43,7 @@ pub fn encode(mut packed: Vec<Bytes>, digests: &[Encoded]) -> Bytes {
     message.into()
 }
 
-/// `None` if the message is cut off.
+/// `None` if the message is truncated.
 pub fn decode(mut message: Bytes) -> Option<(Items, Option<Digests>)> {
     let items = item::unpack(&mut message)?;
     let Ok(first) = message.try_get_u16_le() else { return Some((items, None)) };
@@ -86,12 +85,12 @@ pub fn split(
     (0..).map(Core).zip(by_core).filter_map(part).collect()
 }
 
-/// The answer to a message.
+/// The response to a message.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Differences {
     /// The message had digests.
     pub has_compared: bool,
-    /// The slots in which the receiver does not know what the sender's clients publish.
+    /// The slots in which the receiver's copy differs from the sender's publications.
     pub slots: Vec<u16>,
 }
 
@@ -103,7 +102,7 @@ impl Differences {
         answer.into()
     }
 
-    /// An empty answer says that the message was not taken.
+    /// An empty response means that the message was not applied.
     pub fn decode(mut answer: Bytes) -> Self {
         let has_compared = answer.try_get_u8() == Ok(1);
         Self { has_compared, slots: std::iter::from_fn(|| answer.try_get_u16_le().ok()).collect() }

@@ -1,13 +1,14 @@
-//! The exchange of publications with all other nodes: what is sent to each, and what is known about
-//! those that have sent something.
+//! Replication with all other nodes: the outgoing queue for each, and the state of each node that
+//! has sent messages.
 //!
-//! Like a shard, plain functions from (time, event) to what is to be done, here as [`Act`]s.
-//! `src/node/cluster` carries them out over TLS, the simulation over links that lose and delay.
+//! Like a shard, this is a pure function from (time, event) to effects, here [`PeerAction`]s.
+//! `src/node/cluster` executes them over TLS, the simulation over links that lose and delay
+//! messages.
 //!
-//! * Changes are encoded once and queued for each node. A node that does not answer has no queue:
-//!   comparing digests shows afterwards what it lacks, and only those slots are sent again.
-//! * A node that starts is first told what the others hold of nodes that are gone, its own last run
-//!   among them: those clients may not have connected anywhere yet.
+//! * Changes are encoded once and queued for each node. An unreachable node has no queue: a later
+//!   digest comparison shows what it lacks, and only those slots are sent again.
+//! * A starting node first receives what the others retain of departed nodes, including its own
+//!   previous run: those clients may not have reconnected yet.
 //! * From cluster version 3 on, the cores send changes and repairs themselves: see `links`.
 //! * What a departed node has sent stays listed for a time: see `retention`.
 
@@ -38,23 +39,23 @@ use sender::Sender;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use take_over::Introduction;
 
-/// A longer time between two ticks means that the process did not run.
+/// A longer gap between two ticks means that the process stalled.
 const STALL_MS: u64 = 1_000;
 
-/// Something to be carried out, in this order.
+/// An effect for the caller to execute, in order.
 #[derive(Debug)]
 pub enum Act {
-    /// Ask an owner core, again while it is busy; then call [`Peers::replied`].
+    /// Send a request to an owner core, retrying while it is busy; then call [`Peers::on_reply`].
     Ask { job: u32, core: Core, request: Request },
-    /// Ask the node at this address who it is; then call [`Peers::greeted`].
+    /// Request the identity of the node at this address; then call [`Peers::on_hello`].
     Greet { feed: u32, to: String },
-    /// Send it a message; then call [`Peers::sent`].
+    /// Send a message to the node at this address; then call [`Peers::on_sent`].
     Send { feed: u32, to: String, message: Bytes },
-    /// Have the node at this address carry out a call of a core; then call [`Peers::called`].
+    /// Forward a core's call to the node at this address; then call [`Peers::on_call_response`].
     Call { to: String, core: Core, call: Handover },
-    /// Answer a message or a call of another node.
+    /// Respond to a message or a call of another node.
     Answer { number: u64, answer: Bytes },
-    /// Connect a core link to this run, and pass it to the core; then call [`Peers::connected`].
+    /// Connect a core link to this run, and pass it to the core; then call [`Peers::on_connect`].
     Connect { link: u32, to: String, run: Run, core: Core, slots: SlotRange },
     /// Pass the connection of a requested link to this core; `None` rejects it.
     Admit { connection: u64, core: Option<Core> },
@@ -62,31 +63,31 @@ pub enum Act {
     Overflowed { to: String },
     /// For the log: the clients of a departed node are still returning, so its retention goes on.
     Returning { node: u64, outstanding: u32 },
-    /// For the log: services would lose too much with a node, so their removal waits.
+    /// For the log: services would lose too many instances with a node, so the removal is deferred.
     Spared { node: u64, services: u32 },
-    /// For the log: what clients of a node published is dropped, and so many services lost much.
+    /// For the log: a node's publications were removed, and this many services lost a large share.
     Dropped { node: u64, services: u32 },
 }
 
-/// Who sends a message.
+/// The sender of a message.
 #[derive(Debug, Clone)]
 pub struct Caller {
     pub run: Run,
     pub address: String,
-    /// Rises with each connection that this node accepts.
+    /// Increases with each connection that this node accepts.
     pub connection: u64,
 }
 
-/// What a starting node knows about ephemeral instances.
+/// Whether a starting node has all ephemeral instances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Instances {
-    /// All of them: every other node has sent what it knows, and has run for a while.
+    /// Every other node has sent its instances, and has run for a while.
     Known,
     /// Some may be missing.
     Unknown,
 }
 
-/// The exchange with all other nodes.
+/// The state of replication with all other nodes.
 #[derive(Debug)]
 pub struct Peers {
     own: u64,
@@ -99,7 +100,7 @@ pub struct Peers {
     links: BTreeMap<u32, Link>,
     jobs: BTreeMap<u32, Job>,
     last_number: u32,
-    /// The job that tells the cores what all of them must know, in order.
+    /// The job that sends notifications to the cores, in order.
     telling: Option<u32>,
     members: Members,
     reachability: Reachability,
@@ -110,7 +111,7 @@ pub struct Peers {
     /// The take-over has brought every instance.
     is_complete: bool,
     first_tick_ms: Option<u64>,
-    /// Until this node serves, it takes what others hold of nodes that are gone.
+    /// Until this node serves, it accepts the publications that peers retain for departed nodes.
     is_starting: bool,
     is_stopping: bool,
     ticked_ms: u64,
@@ -120,7 +121,7 @@ pub struct Peers {
 }
 
 impl Peers {
-    /// Takes messages of others from the beginning.
+    /// Accepts messages from other nodes immediately, before [`Peers::start`].
     pub fn new(map: Map, now_ms: u64, retention_ms: u64) -> Self {
         Self {
             own: 0,
@@ -147,7 +148,7 @@ impl Peers {
         }
     }
 
-    /// Begins to collect changes. `own`: the id of this node.
+    /// Starts collecting changes. `local` is the id of this node.
     pub fn start(&mut self, own: u64) {
         self.own = own;
         for core in (0..self.map.cores).map(Core) {
@@ -155,7 +156,7 @@ impl Peers {
         }
     }
 
-    /// The next thing to be carried out. To be taken after each call of another function.
+    /// The next action to execute. Must be drained after each call of another method.
     pub fn next_act(&mut self) -> Option<Act> {
         self.acts.pop_front()
     }
@@ -181,7 +182,7 @@ impl Peers {
         self.greet(now_ms);
     }
 
-    /// To be called ten times a second from the start on.
+    /// Must be called ten times a second, from startup on.
     pub fn tick(&mut self, now_ms: u64) {
         self.notice_stall(now_ms);
         self.ticked_ms = now_ms;
@@ -193,9 +194,9 @@ impl Peers {
         self.sweep_departed(now_ms);
     }
 
-    /// After a time in which this process did not run, meets all nodes again. Clients may have
-    /// moved to them and removed instances since: what was about to be sent, and what the cores say
-    /// before they have noticed, would show these again.
+    /// After a process stall, repeats the handshake with all nodes. Clients may have moved to them
+    /// and removed instances since; queued changes, and those that the cores report before they
+    /// notice the stall, would list these again.
     fn notice_stall(&mut self, now_ms: u64) {
         let gap_ms = now_ms - self.ticked_ms;
         if gap_ms <= STALL_MS {
@@ -207,14 +208,14 @@ impl Peers {
         for feed in self.feeds.values_mut() {
             parked.append(&mut feed.parked);
             feed.fail(now_ms);
-            // Answers to what was sent before do not count, nor does a repair that was under way.
+            // Invalidates the responses to earlier messages, and any repair in progress.
             self.last_number = self.last_number.wrapping_add(1);
             (feed.number, feed.repairs) = (self.last_number, false);
         }
         self.resume(parked);
     }
 
-    /// The answer to an [`Act::Greet`]; `None` if there was none.
+    /// The response to a [`PeerAction::Hello`]; `None` if it failed.
     pub fn greeted(&mut self, now_ms: u64, feed: u32, met: Option<PeerIdentity>) {
         self.notice_stall(now_ms);
         let Some(of) = self.feed(feed) else { return };
@@ -229,8 +230,8 @@ impl Peers {
         }
     }
 
-    /// The answer to an [`Act::Send`], and which life of the node has given it; `None` if there was
-    /// none. If the node has started since it was met, it is met again.
+    /// The response to a [`PeerAction::Send`], with the responder's incarnation; `None` if it
+    /// failed. If the node has restarted, the handshake is repeated.
     pub fn sent(&mut self, now_ms: u64, feed: u32, answer: Option<(Bytes, u64)>) {
         self.notice_stall(now_ms);
         let Some(of) = self.feed(feed) else { return };
@@ -251,19 +252,19 @@ impl Peers {
             }
             None => {
                 of.fail(now_ms);
-                // They end, because there is nobody to send to.
+                // The parked jobs end, because the node is unreachable.
                 let parked = std::mem::take(&mut of.parked);
                 self.resume(parked);
             }
         }
     }
 
-    /// The answer to an [`Act::Call`]; `None` if there was none.
+    /// The response to a [`PeerAction::Call`]; `None` if it failed.
     pub fn called(&mut self, core: Core, call: u32, answer: Option<Bytes>) {
         self.begin(JobKind::Tell, [(core, Request::Answered { call, answer })]);
     }
 
-    /// A message of another node. Answered by an [`Act::Answer`] with this number.
+    /// Handles a message from another node. Leads to a [`PeerAction::Respond`] with this number.
     pub fn delivered(&mut self, now_ms: u64, from: &Caller, number: u64, message: Bytes) {
         self.notice_stall(now_ms);
         let message = message::decode(message);
@@ -283,23 +284,24 @@ impl Peers {
         self.begin(JobKind::Take { number, peer, digests, differ: Vec::new() }, steps);
     }
 
-    /// A call that another node hands over. Answered by an [`Act::Answer`] with this number.
+    /// Handles a call that another node forwards. Leads to a [`PeerAction::Respond`] with this
+    /// number.
     pub fn carry(&mut self, from: u64, number: u64, mut call: Bytes) {
         let slot = u32::from(call.try_get_u16_le().unwrap_or(0)).min(SLOTS - 1);
         let step = (self.map.core_of_slot(slot), Request::Carry { from, call });
         self.begin(JobKind::Carry { number }, [step]);
     }
 
-    /// A connection on which another node sent messages has ended. It may be back soon.
+    /// Handles the end of another node's incoming connection. The node may reconnect soon.
     pub fn left(&mut self, run: Run, connection: u64) {
         let is_it = |sender: &Sender| sender.run == run && sender.is_heard_on(connection);
         self.revoke_links(is_it);
         self.depart(is_it);
     }
 
-    /// From now on clients leave this node, which still publishes their instances until they are
-    /// elsewhere. Only nodes that start are still told of what they lack: a client that has moved
-    /// may have removed it since.
+    /// Begins the shutdown: clients leave this node, which publishes their instances until they
+    /// have moved. Only starting nodes still receive repairs, because a client that has moved may
+    /// have removed an instance since.
     pub fn stop(&mut self) {
         if !std::mem::replace(&mut self.is_stopping, true) {
             self.tell(|| Request::Link(LinkRequest::Stop));
@@ -309,19 +311,19 @@ impl Peers {
         }
     }
 
-    /// For each other node, the slots in which it differed from this one when last compared; `None`
-    /// if it does not answer.
+    /// For each other node, the number of slots that differed at the last comparison; `None` if it
+    /// is unreachable.
     pub fn differences(&self) -> Vec<(String, Option<usize>)> {
         self.feeds.iter().map(|(address, feed)| (address.clone(), feed.differ())).collect()
     }
 
-    /// Whether this bug is switched on. Never outside of test builds.
+    /// Whether this planted bug is enabled.
     #[cfg(any(test, feature = "sim"))]
     fn has_bug(&self, bug: PlantedBug) -> bool {
         self.planted == Some(bug)
     }
 
-    /// Whether this bug is switched on. Never outside of test builds.
+    /// Planted bugs exist only in test builds.
     #[cfg(not(any(test, feature = "sim")))]
     const fn has_bug(&self, _: PlantedBug) -> bool {
         false
@@ -336,7 +338,7 @@ impl Peers {
         self.feeds.values_mut().find(|feed| feed.number == number)
     }
 
-    /// Asks nodes that do not answer who they are.
+    /// Starts the handshakes that are due with unreachable nodes.
     fn greet(&mut self, now_ms: u64) {
         for (address, feed) in &mut self.feeds {
             if feed.begins_greeting(now_ms) {
@@ -345,7 +347,7 @@ impl Peers {
         }
     }
 
-    /// A node answers. If it has started since, its last run is gone.
+    /// Records a node's identity. If it has restarted, its previous run departs.
     fn meet(&mut self, number: u32, met: PeerIdentity) {
         let Some(feed) = self.feed(number) else { return };
         feed.met = Some(met);
@@ -363,7 +365,7 @@ impl Peers {
         self.introduce(Introduction { feed: number, to: met.run, rest, is_relay: false });
     }
 
-    /// Sends what waits for a node, one message at a time.
+    /// Sends the next queued message to a node; only one is in flight.
     fn send_next(&mut self, number: u32) {
         let found = self.feeds.iter_mut().find(|(_, feed)| feed.number == number);
         let Some((address, feed)) = found else { return };
@@ -376,19 +378,19 @@ impl Peers {
         }
     }
 
-    /// Goes on with jobs that waited for room.
+    /// Resumes jobs that waited for queue capacity.
     fn resume(&mut self, jobs: Vec<u32>) {
         for job in jobs {
             self.next_step(self.ticked_ms, job);
         }
     }
 
-    /// Has all cores send their digests soon.
+    /// Requests digests from all cores.
     fn compare(&mut self) {
         self.tell(|| Request::Compare);
     }
 
-    /// Tells all cores something. What was told before arrives before.
+    /// Sends a request to all cores, after all earlier notifications.
     fn tell(&mut self, request: impl Fn() -> Request) {
         self.tell_some((0..self.map.cores).map(|core| (Core(core), request())));
     }
@@ -403,7 +405,7 @@ impl Peers {
         }
     }
 
-    /// Tells the cores which nodes answer, if that has changed.
+    /// Notifies the cores if the set of reachable nodes has changed.
     fn tell_members(&mut self, now_ms: u64) {
         let answers = |sender: &&Sender| {
             let feed = self.feeds.get(&sender.address);
@@ -422,7 +424,7 @@ impl Peers {
         }
     }
 
-    /// Sends slots again that differ, behind what is queued already.
+    /// Resends the slots that differ, after what is already queued.
     fn repair(&mut self, number: u32, slots: Vec<u16>) {
         let (is_skipped, is_stopping) =
             (self.has_bug(PlantedBug::RepairIsSkipped) || self.uses_links, self.is_stopping);
@@ -447,7 +449,7 @@ impl Peers {
         slots.iter().copied().filter(is_there).collect()
     }
 
-    /// Marks nodes as gone: what a client registers now replaces what it had published there.
+    /// Marks nodes as departed: a client's new registration replaces what it had published there.
     fn depart(&mut self, is_it: impl Fn(&Sender) -> bool) {
         // A stopping node still reports what happens to its clients.
         self.revoke_links(|sender| is_it(sender) && !sender.is_stopping);
@@ -459,16 +461,16 @@ impl Peers {
         }
         for peer in departed {
             self.tell(|| Request::Departed { peer, is_gone: true });
-            // Its clients may have registered elsewhere before this node has noticed.
+            // Its clients may have registered elsewhere before this node noticed.
             self.forget(peer, Part::Moved);
         }
     }
 
-    /// The number of a node, given when it first sends something after a start. `None` if the
-    /// message comes too late, or from too many nodes.
+    /// The number of a node, assigned at the first message of each run. `None` if the message is
+    /// stale, or there are too many nodes.
     fn peer_of(&mut self, now_ms: u64, from: &Caller) -> Option<Peer> {
         let hears_old = self.has_bug(PlantedBug::OldLinkCounts);
-        // What an earlier run has sent may arrive long after its end.
+        // A message of an earlier run may arrive long after its end.
         let is_outdated = |sender: &Sender| {
             sender.run.node == from.run.node && !sender.is_heard_on(from.connection)
         };
@@ -500,7 +502,7 @@ impl Peers {
         (1..PEERS_MAX).map(Peer).find(|peer| !self.senders.contains_key(peer))
     }
 
-    /// Begins to ask cores, one after the other.
+    /// Starts a job, which sends its requests to the cores one at a time.
     fn begin(&mut self, what: JobKind, steps: impl IntoIterator<Item = (Core, Request)>) -> u32 {
         let number = self.next_number();
         self.jobs.insert(number, Job { what, steps: steps.into_iter().collect() });
@@ -518,7 +520,7 @@ impl Peers {
         }
     }
 
-    /// The reply to an [`Act::Ask`].
+    /// Handles the reply to a [`PeerAction::Request`].
     pub fn replied(&mut self, now_ms: u64, number: u32, core: Core, reply: Reply) {
         self.notice_stall(now_ms);
         let Some(mut job) = self.jobs.remove(&number) else { return };
@@ -570,7 +572,7 @@ impl Peers {
         }
     }
 
-    /// Queues a page of a long job for a node. If that one is gone, nothing follows. Returns
+    /// Queues a page of a long job for a node. The job ends if the node is unreachable. Returns
     /// whether the job has to wait.
     fn send_more(
         &mut self,
@@ -598,7 +600,7 @@ impl Peers {
         })
     }
 
-    /// A core has changes, calls to hand over, digests to compare, or reports about its links.
+    /// Handles a core's changes, calls to forward, digests and link reports.
     fn gathered(&mut self, now_ms: u64, core: Core, reply: Reply) {
         let (items, digests, calls) = match reply {
             Reply::Changes { items, digests, calls } => (items, digests, calls),
@@ -632,7 +634,7 @@ impl Peers {
         }
     }
 
-    /// All cores have replied.
+    /// Completes a job after all cores have replied.
     fn finish(&mut self, now_ms: u64, what: JobKind) {
         match what {
             JobKind::Gather | JobKind::Tell | JobKind::Carry { .. } => {}

@@ -1,5 +1,5 @@
-//! Messages that wait for one node. What waits together is sent as one message, since each is sent
-//! after the answer to the one before: changes would wait for minutes on a slow link.
+//! The outgoing queue for one node. Queued entries are batched into one message, because only one
+//! message is in flight: otherwise changes would wait for minutes on a slow link.
 
 use crate::distro::item::{self, Items};
 use crate::distro::message::{self, Encoded};
@@ -8,12 +8,11 @@ use crate::limits::{DISTRO_COMPARE_MS, JOINED_BYTES_MAX, REPAIRS_AT_ONCE_MAX};
 use bytes::Bytes;
 use std::collections::VecDeque;
 
-/// What is to be sent.
 #[derive(Debug, Clone)]
 pub enum Waiting {
-    /// What a core's own clients have changed, and its digests behind that.
+    /// Changes of a core's local clients, followed by its digests.
     Changes { core: Core, items: Bytes, digests: Option<Encoded> },
-    /// Slots as a whole. Sent alone: what is not in the message counts as gone.
+    /// Full slots. Sent alone, because whatever the message lacks counts as removed.
     Page(Bytes),
 }
 
@@ -32,7 +31,7 @@ impl Waiting {
     }
 }
 
-/// A message, and what its answer is about.
+/// A message, and the digests that its response refers to.
 #[derive(Debug)]
 pub struct Message {
     pub bytes: Bytes,
@@ -44,7 +43,7 @@ pub struct Message {
 pub struct DigestSlots {
     pub first: u16,
     pub end: u16,
-    /// Rises with what was queued before.
+    /// The digests' sequence number in the queue.
     number: u64,
 }
 
@@ -69,7 +68,7 @@ impl RepairRate {
 
 #[derive(Debug, Default)]
 pub struct Queue {
-    /// With their numbers.
+    /// Each entry with its sequence number.
     waiting: VecDeque<(u64, Waiting)>,
     bytes: usize,
     last_number: u64,
@@ -91,23 +90,22 @@ impl Queue {
         self.bytes = 0;
     }
 
-    /// Bytes of all that waits.
+    /// Bytes of all queued entries.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Bytes of the pages that wait.
+    /// Bytes of the queued pages.
     pub fn page_bytes(&self) -> usize {
         let pages = self.waiting.iter().filter(|(_, waiting)| matches!(waiting, Waiting::Page(_)));
         pages.map(|(_, page)| page.bytes()).sum()
     }
 
-    /// Whether slots were queued as a whole after these digests. They may be what was missing.
+    /// Whether full slots were queued after these digests. They may already repair the difference.
     pub fn is_outdated(&self, compares: DigestSlots) -> bool {
         compares.number < self.last_page
     }
 
-    /// The next message.
     pub fn next(&mut self) -> Option<Message> {
         let (mut packed, mut bytes) = (Vec::new(), 0);
         let mut digests: Vec<(Core, u64, Encoded)> = Vec::new();
@@ -119,7 +117,7 @@ impl Queue {
                     self.bytes -= size;
                     return Some(Message { bytes: items, compares: None });
                 }
-                // Digests must not come with changes that they do not know.
+                // Digests must not be sent with changes that they do not cover.
                 Waiting::Changes { core, items, digests: newer }
                     if is_first
                         || bytes + size <= JOINED_BYTES_MAX
@@ -147,7 +145,7 @@ impl Queue {
         Some(Message { bytes: message::encode(packed, &digests), compares })
     }
 
-    /// Leaves those digests whose slots follow each other. The others wait for the next message.
+    /// Keeps the digests whose slots are consecutive. The others wait for the next message.
     fn keep_apart(&mut self, digests: &mut Vec<(Core, u64, Encoded)>) -> Option<DigestSlots> {
         digests.sort_unstable_by_key(|of| of.2.first);
         let pairs = digests.windows(2).take_while(|pair| pair[0].2.end() == pair[1].2.first);
@@ -220,7 +218,7 @@ mod tests {
                 ],
                 vec![(vec![1, 2, 11], Some((0, 10))), (vec![3], None)],
             ),
-            // Whole slots stay alone.
+            // Full slots are sent alone.
             (
                 vec![changes(0, &[1], false), page(), page(), changes(0, &[2], false)],
                 vec![(vec![1], None), (vec![7], None), (vec![7], None), (vec![2], None)],

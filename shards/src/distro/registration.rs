@@ -1,22 +1,22 @@
-//! Names of clients over HTTP, which live by heartbeats.
+//! Registration ids of HTTP clients, which are kept alive by heartbeats.
 //!
 //! Such a client may register one address at several nodes, and each of them may keep it alive
-//! while they do not hear each other. By these names all nodes know which registration is the
-//! latest, and only that one counts.
+//! during a partition. These ids let all nodes agree on the latest registration, which is the only
+//! valid one.
 
 use super::hash_of;
 use super::item::Origin;
 use crate::key::{ClientKey, mix};
 
-/// One registration of an address. Of the same address, the later one is the greater one.
+/// One registration of an address. For the same address, a later registration compares greater.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Registration(u64);
 
-/// Set in all of them, and in no name that an older version gives its clients.
+/// Set in every id, and in no client id that an older version assigns.
 const MARK: u64 = 1 << 63;
 
-/// Below the time: bits that differ if two nodes register an address at the same time, then some of
-/// the address' hash.
+/// The bits below the time: a tie-breaker for two nodes that register an address at the same time,
+/// then part of the address' hash.
 const TIME_SHIFT: u32 = 20;
 const ADDRESS_BITS: u64 = 0xfff;
 
@@ -31,7 +31,7 @@ impl Registration {
         Self(MARK | time | low | address & ADDRESS_BITS)
     }
 
-    /// That of a client. `None` if it has a connection, or an older version has named it.
+    /// A client's registration. `None` if it has a connection, or an older version assigned its id.
     pub fn of(client: ClientKey) -> Option<Self> {
         let (slot, generation) = match client {
             ClientKey::Heartbeats { slot, generation } => (slot, generation),
@@ -53,22 +53,22 @@ impl Registration {
         self.0
     }
 
-    /// The client's name on the node that has registered it.
+    /// The client's key on the node that registered it.
     pub fn client(self) -> ClientKey {
         ClientKey::Heartbeats { slot: (self.0 >> 32) as u32, generation: self.0 as u32 }
     }
 
-    /// When it was made, by the clocks of all nodes, ms.
+    /// The time of the registration, by the cluster-wide clock, ms.
     pub fn at_ms(self) -> u64 {
         (self.0 & !MARK) >> TIME_SHIFT
     }
 
-    /// What is greater than this one, and not than any later one.
+    /// The smallest greater value, which no later registration precedes.
     pub fn next(self) -> Self {
         Self(self.0 + 1)
     }
 
-    /// False for nearly all addresses but its own.
+    /// Whether this may be a registration of the address with this hash. False positives are rare.
     pub fn may_be_of(self, address: u64) -> bool {
         (self.0 ^ address) & ADDRESS_BITS == 0
     }

@@ -1,5 +1,5 @@
 //! When a publication whose client is out of contact expires. [`decide`] is the only place that
-//! knows; `docs/instance-availability.md` shows it as a table.
+//! decides this; `docs/instance-availability.md` shows it as a table.
 
 use super::Part;
 use super::control::{Expiry, Stage};
@@ -31,7 +31,7 @@ pub enum Cause {
     Redirect { grace_ms: u64 },
     /// Its node has stopped, restarted or become unreachable.
     Departure,
-    /// The same, and the service would lose more than `nacre.naming.sudden-loss`.
+    /// Like `Departure`, but the service would lose more than `nacre.naming.sudden-loss`.
     SuddenLoss,
     /// It is an HTTP client that can use other nodes, and its heartbeats have stopped.
     Heartbeats { timeout_ms: u64 },
@@ -39,7 +39,7 @@ pub enum Cause {
     Handover,
 }
 
-/// The facts about one publication.
+/// The inputs about one publication.
 #[derive(Debug, Clone, Copy)]
 pub struct Retained {
     pub cause: Cause,
@@ -51,7 +51,7 @@ pub struct Retained {
     pub elapsed_ms: u64,
 }
 
-/// The facts about the node that decides.
+/// The inputs about the deciding node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Conditions {
     pub visibility: Visibility,
@@ -120,7 +120,7 @@ pub struct Departure {
 }
 
 impl Departure {
-    /// Of another node.
+    /// The schedule for another node.
     pub const NODE: Self = Self {
         stage: Stage::All,
         spares: true,
@@ -130,7 +130,7 @@ impl Departure {
         silent_at_ms: Some(0),
     };
 
-    /// Of this node's last run.
+    /// The schedule for this node's last run.
     pub const LAST_RUN: Self = Self { spares: false, ..Self::NODE };
 
     /// Continues the schedule of the peer that has relayed the publications.
@@ -204,7 +204,7 @@ impl Departure {
         }
     }
 
-    /// Records the result of a sweep: `spared` services kept their instances, and `kept`
+    /// Records the result of a sweep: `guarded` services kept their instances, and `kept`
     /// publications are left. Returns whether returning clients have extended the retention.
     pub fn swept(&mut self, elapsed_ms: u64, part: Part, spared: u32, kept: u32) -> bool {
         let next_ms = elapsed_ms + DISTRO_FORGET_MS;

@@ -14,10 +14,10 @@ pub struct Returns {
 }
 
 impl Returns {
-    /// Those that another node is waiting for. Any first count is progress.
+    /// The progress of clients that another node is waiting for. Any first count is progress.
     pub const UNCOUNTED: Self = Self { outstanding: u32::MAX, is_waiting: true };
 
-    /// Starts from a count. Only many clients are waited for.
+    /// Starts from a count. Waits only if there are many clients.
     pub fn of(outstanding: u32) -> Self {
         Self { outstanding, is_waiting: outstanding >= RETURNING_MIN }
     }
@@ -32,13 +32,13 @@ impl Returns {
         self.is_waiting
     }
 
-    /// Whether many are still waited for.
+    /// Whether many clients are still awaited.
     pub fn are_many(self) -> bool {
         self.is_waiting && self.outstanding >= RETURNING_MIN
     }
 
-    /// Takes the count at the end of an interval. Returns whether to wait for another one: a client
-    /// has returned in it, or the others cannot have had their turn in `waited_ms`.
+    /// Records the count at the end of an interval. Returns whether to wait for another one: a
+    /// client has returned in it, or the others cannot have reconnected within `waited_ms`.
     pub fn continues(&mut self, outstanding: u32, waited_ms: u64) -> bool {
         let has_progress = outstanding < std::mem::replace(&mut self.outstanding, outstanding);
         let is_early = waited_ms < u64::from(outstanding) * RETURN_MS;

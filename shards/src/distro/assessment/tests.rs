@@ -10,7 +10,7 @@ struct Cluster {
     now_ms: u64,
     /// Connections that the first node opens to the second fail.
     cut: Vec<(u64, u64)>,
-    /// The same for core links only.
+    /// Like `cut`, but only for core links.
     failing: Vec<(u64, u64)>,
     shut_down: Vec<u64>,
 }

@@ -1,4 +1,4 @@
-//! What waits to be sent to one node.
+//! The outgoing queue and connection state for one node.
 
 use crate::distro::item::Run;
 use crate::distro::link::SlotRange;
@@ -9,26 +9,26 @@ use crate::limits::{FEED_BYTES_MAX, GREET_AGAIN_MS};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// Who answers at an address.
+/// The node that responds at an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PeerIdentity {
     pub run: Run,
-    /// It runs long enough to know the instances of all its clients.
+    /// It has run long enough to have the instances of all its clients.
     pub is_settled: bool,
-    /// Its start is over.
+    /// It has finished starting.
     pub serves: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Link {
-    /// The node does not answer, or was not asked yet. It is asked at this time.
+    /// The node is unreachable, or was not contacted yet. The next attempt is at this time.
     Broken {
         until_ms: u64,
     },
-    /// It is being asked who it is.
+    /// The handshake is in progress.
     Greeting,
     Idle,
-    /// A message was sent and not answered yet.
+    /// A message awaits its response.
     Sending,
 }
 
@@ -38,27 +38,26 @@ pub struct Feed {
     pub number: u32,
     link: Link,
     queue: Queue,
-    /// What the message compares that was sent and not answered yet.
+    /// The digests of the message in flight.
     compares: Option<DigestSlots>,
-    /// Who answers there; `None` while nobody does.
+    /// `None` while the node is unreachable.
     pub met: Option<PeerIdentity>,
-    /// The run that was told what this node holds of others that are gone.
+    /// The run that has received this node's retained publications.
     pub told: Option<Run>,
     /// Slots are being sent again.
     pub repairs: bool,
     repair_rate: RepairRate,
     /// The jobs that wait until most of what is queued was sent.
     pub parked: Vec<u32>,
-    /// Slots that differed at the last comparison, by the first slot of the digests and the one
-    /// behind the last.
+    /// Number of slots that differed at the last comparison, by the slot range of the digests.
     differ: BTreeMap<(u16, u16), usize>,
-    /// Whether a comparison has found no difference in any slot since that run was told.
+    /// Whether all slots have been equal at some time since the introduction.
     pub knew_all: bool,
-    /// The run that has announced its shutdown, until a later one is heard.
+    /// The run that has announced its shutdown, until a later one connects.
     pub shut_down: Option<Run>,
     /// The earliest time of the next relay request.
     pub relay_request_ms: u64,
-    /// The node has accepted core links since it was last met.
+    /// The node has accepted core links since the last handshake.
     pub has_links: bool,
     /// The earliest time of the next heartbeat.
     pub heartbeat_ms: u64,
@@ -85,7 +84,7 @@ impl Feed {
         }
     }
 
-    /// Whether the node is to be asked who it is. Then that is under way.
+    /// Whether a handshake is due. If so, marks it as in progress.
     pub fn begins_greeting(&mut self, now_ms: u64) -> bool {
         let is_due = matches!(self.link, Link::Broken { until_ms } if until_ms <= now_ms);
         if is_due {
@@ -94,12 +93,12 @@ impl Feed {
         is_due
     }
 
-    /// The node has answered.
+    /// Records a response of the node.
     pub fn answered(&mut self) {
         self.link = Link::Idle;
     }
 
-    /// It does not answer: nothing is kept for it.
+    /// Marks the node as unreachable and clears its queue.
     pub fn fail(&mut self, now_ms: u64) {
         self.link = Link::Broken { until_ms: now_ms + GREET_AGAIN_MS };
         (self.met, self.has_links, self.heartbeat_ms) = (None, false, 0);
@@ -115,20 +114,20 @@ impl Feed {
         self.link == Link::Idle && self.queue.bytes() == 0
     }
 
-    /// Whether the run that answers was told what this node holds of others.
+    /// Whether the node's current run has received this node's retained publications.
     pub fn is_introduced(&self) -> bool {
         self.told.is_some() && self.told == self.met.map(|met| met.run)
     }
 
-    /// Queues a change. If too much waits, nothing is kept. What comes before the node knows what
-    /// this one holds of others is left out: comparing digests follows.
+    /// Queues changes. They are dropped until the peer has the initial state, and the queue is
+    /// cleared on overflow. The next digest comparison repairs both.
     pub fn put(&mut self, changes: Waiting) {
         if self.is_introduced() {
             self.queue(changes);
         }
     }
 
-    /// The same for what may come first.
+    /// Like [`Feed::put`], but also before the introduction.
     pub fn queue(&mut self, waiting: Waiting) {
         if self.is_broken() {
             return;
@@ -150,7 +149,7 @@ impl Feed {
         Some(message.bytes)
     }
 
-    /// Slots were sent again. Returns whether they are to be compared immediately.
+    /// Ends a repair. Returns whether digests should be compared immediately.
     pub fn end_repair(&mut self, now_ms: u64) -> bool {
         self.repairs = false;
         self.repair_rate.allows_comparison(now_ms)
@@ -161,9 +160,9 @@ impl Feed {
         self.queue.bytes() >= FEED_BYTES_MAX / 2
     }
 
-    /// Notes the answer to a message. Returns whether slots that differ have to be sent again:
-    /// not if that was done since. Otherwise each comparison that waits behind others would have
-    /// them sent once more, and compared again.
+    /// Records the response to a message. Returns whether the differing slots must be resent, which
+    /// they need not if a repair was queued after the digests. Otherwise each queued comparison
+    /// would trigger another repair and comparison.
     pub fn compared(&mut self, answer: &Differences) -> bool {
         let Some(compares) = self.compares.take().filter(|_| answer.has_compared) else {
             return false;
@@ -172,7 +171,7 @@ impl Feed {
         !self.queue.is_outdated(compares)
     }
 
-    /// Notes how many of these slots differ.
+    /// Records how many of these slots differ.
     pub fn set_differ(&mut self, slots: SlotRange, count: usize) {
         self.differ.retain(|(first, _), _| !slots.contains(*first));
         self.differ.insert((slots.first, slots.end), count);
@@ -187,7 +186,7 @@ impl Feed {
         self.differ.iter().all(follows) && u32::from(end) == SLOTS
     }
 
-    /// Slots that differed when last compared; `None` if the node does not answer.
+    /// Number of slots that differed at the last comparison; `None` if the node is unreachable.
     pub fn differ(&self) -> Option<usize> {
         (!self.is_broken()).then(|| self.differ.values().sum())
     }

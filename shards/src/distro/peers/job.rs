@@ -1,4 +1,4 @@
-//! Requests to owner cores that belong together, one after the other.
+//! Jobs: sequences of related requests to owner cores, sent one at a time.
 
 use super::take_over::Introduction;
 use crate::distro::item::Run;
@@ -15,18 +15,19 @@ pub struct Job {
 /// What the replies are for.
 #[derive(Debug)]
 pub enum JobKind {
-    /// Take the changes of a core, again and again.
+    /// Collect the changes of a core, in a loop.
     Gather,
-    /// Nothing comes of them.
+    /// Notify cores; no result is needed.
     Tell,
-    /// Take in a message of another node, and answer it.
+    /// Apply a message of another node, and respond.
     Take { number: u64, peer: Peer, digests: Option<Digests>, differ: Vec<u16> },
-    /// Carry out a call of another node, and answer it.
+    /// Execute a call of another node, and respond.
     Carry { number: u64 },
-    /// Tell a node that has started what is held of another one that is gone, then of the rest.
+    /// Send a starting node the retained publications of one departed node, then of the rest.
     Introduce { introduction: Introduction, of: (Peer, Run), left_ms: u32 },
-    /// Send slots again that differ.
+    /// Resend the slots that differ.
     Repair { feed: u32, slots: Vec<u16> },
-    /// Drop what a node has sent that is gone. How many services lose too much at once.
+    /// Remove a departed node's publications. `over_limit` counts the services that lose too much
+    /// at once.
     Forget { peer: Peer, part: Part, halved: u32, kept: u32 },
 }

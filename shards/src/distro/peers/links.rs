@@ -2,8 +2,8 @@
 //! about peers:
 //!
 //! 1. Links are opened only after the peer has acknowledged [`Control::CoreLinks`]. That item
-//!    follows the held publications and every change that was sent on the control connection, so
-//!    none of those can overwrite what a link has delivered.
+//!    follows the retained publications and every change that was sent on the control connection,
+//!    so none of those can overwrite what a link has delivered.
 //! 2. A core applies messages only of a connection that was admitted. Admission and revocation
 //!    reach it in order with the peer's departure and return.
 //! 3. A peer is in contact only while its links cover all slots. Its other slots may hold the new
@@ -45,7 +45,7 @@ impl Peers {
         }
     }
 
-    /// The outcome of an [`Act::Connect`].
+    /// Handles the outcome of a [`PeerAction::Connect`].
     pub fn connected(&mut self, now_ms: u64, number: u32, is_open: bool) {
         self.notice_stall(now_ms);
         let Some(link) = self.links.get_mut(&number) else { return };
@@ -58,7 +58,7 @@ impl Peers {
         }
     }
 
-    /// A peer requests a link on a new connection. Answered by an [`Act::Admit`].
+    /// Handles a peer's request for a link on a new connection. Leads to a [`PeerAction::Admit`].
     pub fn link_requested(&mut self, now_ms: u64, run: Run, connection: u64, slots: SlotRange) {
         self.notice_stall(now_ms);
         // A message of the control connection that is still being applied must come first.

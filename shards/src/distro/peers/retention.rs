@@ -1,5 +1,5 @@
 //! Supplies the assessment with the state of each member's links, and removes the publications of
-//! departed nodes when their [`Departure`](crate::distro::retention::Departure) says so.
+//! departed nodes when their [`Departure`](crate::distro::retention::Departure) is due.
 
 use super::job::JobKind;
 use super::{Act, Peers};
@@ -18,7 +18,7 @@ impl Peers {
         self.senders.values().any(|sender| sender.is_gone && sender.departure.awaits_clients())
     }
 
-    /// What the cores were last told.
+    /// The conditions that were last sent to the cores.
     pub fn conditions(&self) -> Conditions {
         self.reachability.conditions
     }
@@ -84,7 +84,7 @@ impl Peers {
         self.depart(|sender| sender.is_stopping);
     }
 
-    /// Notices nodes that have become silent, and links that are down.
+    /// Detects unresponsive nodes, and links that are down.
     pub(super) fn update_senders(&mut self, now_ms: u64) {
         // The kernel of a frozen process keeps its connections open.
         self.depart(|sender| !sender.answers(now_ms));
@@ -103,7 +103,7 @@ impl Peers {
     pub(super) fn sweep_departed(&mut self, now_ms: u64) {
         let conditions = match () {
             () if self.senders.len() > SENDERS_RETAINED_MAX => Conditions::default(),
-            // The cores have not been told of this node's start yet.
+            // The cores have not been notified of this node's start yet.
             () if !self.reachability.has_started => return,
             () => self.reachability.conditions,
         };
@@ -136,7 +136,7 @@ impl Peers {
         self.begin(JobKind::Forget { peer, part, halved: 0, kept: 0 }, steps);
     }
 
-    /// All cores have dropped a part. `services` lose too much at once; `kept` publications remain.
+    /// All cores have purged a scope. `services` lose too much at once; `kept` publications remain.
     pub(super) fn forgotten(
         &mut self,
         now_ms: u64,

@@ -33,7 +33,7 @@ impl Node {
         Self { peers, now_ms: 0, heard, assessment, dropped_ms }
     }
 
-    /// One that serves, and has last heard both peers at `TICK_MS`.
+    /// A serving node whose last message from both peers arrived at `TICK_MS`.
     fn serving() -> Self {
         let mut node = Self::starting(&[2, 3]);
         node.run_for(TICK_MS);

@@ -1,4 +1,4 @@
-//! What is known about a run of another node that has sent something.
+//! The state of one run of another node that has sent messages.
 
 use crate::distro::Digests;
 use crate::distro::control::{Expiry, HeldEnd};
@@ -11,32 +11,32 @@ use crate::limits::{MEMBER_SILENCE_MS, SYNC_MS_MAX};
 #[derive(Debug)]
 pub struct Sender {
     pub run: Run,
-    /// Where it listens. Empty if only others have told of it.
+    /// Its listening address. Empty if its publications were only relayed by others.
     pub address: String,
-    /// The expiry of its publications, while it is gone.
+    /// The expiry of its publications, while it is departed.
     pub departure: Departure,
     /// Sweeps of its publications that are in progress.
     pub sweeps: u32,
-    /// For how long it had been gone when a peer relayed its publications.
+    /// How long ago it had departed when a peer relayed its publications.
     relayed_ms: u64,
-    /// When it was last heard, and since when without an interruption.
+    /// The time of its last message; `since_ms` is the start of the uninterrupted contact.
     heard_ms: u64,
     pub since_ms: u64,
-    /// The latest connection on which it was heard.
+    /// The connection of its latest message.
     connection: u64,
-    /// Slots of which this node knows as much as that one.
+    /// For each slot, whether the digests of both nodes are equal.
     equal: Vec<bool>,
     /// All slots were equal at some time since `since_ms`.
     was_equal: bool,
-    /// It has told what it holds of others that are gone.
+    /// It has sent the publications that it retains for departed nodes.
     pub has_told: bool,
-    /// What it has reported at the end of that; `None` if it is an older node.
+    /// Its report at the end of the retained publications; `None` if it is an older node.
     pub held_end: Option<HeldEnd>,
     /// Its connection has ended, it is idle for too long, or it is shutting down.
     pub is_gone: bool,
-    /// It has announced its shutdown, so it stays gone although it is heard.
+    /// It has announced its shutdown, so it stays departed although its messages arrive.
     pub is_stopping: bool,
-    /// What it has sent is being dropped. Whatever it sends now counts as of another node.
+    /// Its publications are being removed. Further messages are treated as those of a new sender.
     pub is_dropped: bool,
     /// When it announced core links.
     pub links_since_ms: Option<u64>,
@@ -47,7 +47,7 @@ pub struct Sender {
 }
 
 impl Sender {
-    /// One that was heard just now.
+    /// A sender whose first message has just arrived.
     pub fn new(run: Run, address: String, now_ms: u64) -> Self {
         Self {
             run,
@@ -71,7 +71,7 @@ impl Sender {
         }
     }
 
-    /// One that is gone, as others say.
+    /// A departed sender whose publications a peer relays.
     pub fn gone(run: Run, now_ms: u64, expiry: Expiry) -> Self {
         Self {
             departure: Departure::relayed(expiry),
@@ -81,7 +81,7 @@ impl Sender {
         }
     }
 
-    /// Notes a message.
+    /// Records a message.
     pub fn hear(&mut self, connection: u64, now_ms: u64) {
         // Changes may have been lost.
         if connection != self.connection || self.is_gone && !self.is_stopping {
@@ -91,7 +91,7 @@ impl Sender {
         (self.connection, self.heard_ms, self.relayed_ms) = (connection, now_ms, 0);
     }
 
-    /// Whether this was its latest connection.
+    /// Whether the connection is its latest one, or newer.
     pub fn is_heard_on(&self, connection: u64) -> bool {
         connection >= self.connection
     }
@@ -105,7 +105,7 @@ impl Sender {
         self.links_since_ms.is_some() && !self.is_dropped && (!self.is_gone || self.is_stopping)
     }
 
-    /// Notes an admitted link. Changes of its slots may have been lost.
+    /// Records an admitted link. Changes of its slots may have been lost.
     pub fn add_link(&mut self, now_ms: u64, connection: u64, slots: SlotRange) {
         self.links.retain(|(_, other)| !other.overlaps(slots));
         self.links.push((connection, slots));
@@ -128,20 +128,20 @@ impl Sender {
         self.links_since_ms.is_some() && covered() < SLOTS as usize
     }
 
-    /// Notes which slots of a link differ, if the connection is one of its links.
+    /// Records which slots of a link differ, if the connection is one of its links.
     pub fn verified(&mut self, connection: u64, differ: &[u16]) {
         if let Some(&(_, slots)) = self.links.iter().find(|(other, _)| *other == connection) {
             self.set_equal(slots.first, slots.count(), differ);
         }
     }
 
-    /// This process did not run for that time.
+    /// Discounts a stall of this process.
     pub fn stalled(&mut self, gap_ms: u64) {
         self.heard_ms += gap_ms;
         self.since_ms += gap_ms;
     }
 
-    /// Whether its HTTP clients are still its own.
+    /// Whether it is still responsible for its HTTP clients.
     pub fn answers(&self, now_ms: u64) -> bool {
         now_ms < self.heard_ms + MEMBER_SILENCE_MS && !self.is_stopping
     }
@@ -161,7 +161,7 @@ impl Sender {
         departure.expiry(self.elapsed_ms(now_ms))
     }
 
-    /// Notes which of the slots differ.
+    /// Records which of the slots differ.
     pub fn compared(&mut self, digests: &Digests, differ: &[u16]) {
         self.set_equal(digests.first, digests.digests.len(), differ);
     }
@@ -174,7 +174,7 @@ impl Sender {
         self.was_equal = self.was_equal || self.is_known();
     }
 
-    /// Whether this node knows all that its clients publish, as far as it has said.
+    /// Whether all slots were equal to its latest digests.
     pub fn is_known(&self) -> bool {
         !self.equal.contains(&false)
     }

@@ -1,7 +1,8 @@
 //! How a starting node obtains all instances before it serves.
 //!
-//! Each peer sends what it holds of departed nodes, then what its own clients publish. If a member
-//! sends nothing, the starting node requests that member's publications from the other peers.
+//! Each peer sends the publications that it retains for departed nodes, then those of its own
+//! clients. If a member sends nothing, the starting node requests that member's publications from
+//! the other peers.
 
 use super::feed::Feed;
 use super::job::JobKind;
@@ -27,8 +28,8 @@ pub struct Introduction {
 }
 
 impl Peers {
-    /// Whether a node that starts may serve now, and what it knows. `waited_ms`: since it has begun
-    /// to send.
+    /// Whether a starting node may serve now, and whether it has all instances. `waited_ms`: since
+    /// it began to send.
     pub fn taken_over(&self, waited_ms: u64) -> Option<Instances> {
         let (mut synced, mut is_known) = (Vec::new(), true);
         let longest_ms = self.retention_ms.max(TAKE_OVER_MS);
@@ -37,7 +38,7 @@ impl Peers {
             // Every reconnect restarts that time, so a link that keeps failing needs a cap.
             let is_syncing = self.ticked_ms < sender.since_ms + TAKE_OVER_MS
                 && waited_ms < longest_ms + TAKE_OVER_MS;
-            // Nobody relays the slots of a link that is down or slow.
+            // No peer relays the slots of a link that is down or slow.
             let has_clients =
                 sender.links_since_ms.is_some() && feed.met.is_some_and(|met| met.serves);
             let is_awaited = (sender.lacks_links() || has_clients) && waited_ms < longest_ms;
@@ -69,14 +70,15 @@ impl Peers {
         self.is_complete = instances == Instances::Known;
     }
 
-    /// The run that sends from the address of a feed now.
+    /// The run that is currently sending from the address of a feed.
     fn connected_sender(&self, address: &str, feed: &Feed) -> Option<&Sender> {
         let is_current = |sender: &Sender| feed.met.is_none_or(|met| met.run == sender.run);
         let is_it = |of: &&Sender| of.address == address && !of.is_gone && is_current(of);
         self.senders.values().find(is_it)
     }
 
-    /// While this node starts: asks its peers for the publications of members that send nothing.
+    /// While this node starts: requests from its peers the publications of members that send
+    /// nothing.
     pub(super) fn request_relay(&mut self, now_ms: u64) {
         if !self.is_starting {
             return;
@@ -172,13 +174,14 @@ impl Peers {
                         (sender.has_told, sender.held_end) = (true, end);
                     }
                 }
-                // It has been told when it started, and its clients may have registered since.
+                // This node received them when it started, and their clients may have registered
+                // since.
                 Some(_) if !self.is_starting => {}
                 Some(Control::HeldExpiry { run, expiry }) => {
                     self.peer_gone(now_ms, run, expiry);
                 }
                 Some(Control::Held { run, left_ms, item }) => {
-                    // An older node sends no expiry before.
+                    // An older node sends no preceding expiry.
                     let elapsed_ms = (DISTRO_FORGET_MS as u32).saturating_sub(left_ms);
                     let expiry =
                         Expiry { stage: Stage::All, left_ms, slow_left_ms: left_ms, elapsed_ms };
@@ -194,7 +197,8 @@ impl Peers {
         own
     }
 
-    /// The number of a node that is gone, as another one says. `None` if this node hears it.
+    /// The number of a node that a peer reports as departed. `None` if this node is in contact with
+    /// it.
     fn peer_gone(&mut self, now_ms: u64, run: Run, expiry: Expiry) -> Option<Peer> {
         let same = self.senders.iter().find(|(_, sender)| sender.run == run);
         if let Some((peer, sender)) = same {

@@ -4,7 +4,7 @@ use crate::limits::{GREET_AGAIN_MS, UNREACHABLE_RETENTION_MS};
 
 const MAP: Map = Map { cores: 1 };
 
-/// Hands over an empty message. Returns whether it was taken.
+/// Delivers an empty message. Returns whether it was accepted.
 fn is_taken(peers: &mut Peers, incarnation: u64, connection: u64) -> bool {
     let from =
         Caller { run: Run { node: 2, incarnation }, address: "other".to_owned(), connection };
@@ -52,7 +52,7 @@ fn after_a_stall_all_nodes_are_met_again() {
 const OTHER: Run = Run { node: 2, incarnation: 1 };
 const ALL: SlotRange = SlotRange { first: 0, end: SLOTS as u16 };
 
-/// Replies to the requests to the core. Returns them, and the other acts.
+/// Replies to the requests to the core. Returns them, and the other actions.
 fn execute(peers: &mut Peers) -> (Vec<Request>, Vec<Act>) {
     let (mut requests, mut others) = (Vec::new(), Vec::new());
     while let Some(act) = peers.next_act() {
