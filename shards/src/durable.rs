@@ -1,6 +1,6 @@
-//! The replicated state. Commands go in; answers and changed records come out.
+//! The replicated state. Commands go in; replies and changed records come out.
 //!
-//! The same commands in the same order give the same state, answers and records on every node. For
+//! The same commands in the same order give the same state, replies and records on every node. For
 //! that, a command contains its time, ids, hashes and the limits in force, and applying it reads
 //! nothing else.
 

@@ -119,7 +119,7 @@ impl Admission {
         Ok(reservation)
     }
 
-    /// Call it when the command has its outcome. The tables then include its effect.
+    /// Must be called when the command has its outcome. The tables then include its effect.
     pub fn release(&mut self, reservation: Reservation) {
         self.temporary_bytes -= reservation.temporary_bytes;
         self.add(&reservation.namespace, -reservation.growth);
@@ -133,8 +133,9 @@ impl Admission {
         }
     }
 
-    /// Nacos' capacity limits, for what applying a command does not check: gray variants, and
-    /// configs that only have such. Applying must stay as released, or a replay would differ.
+    /// Checks Nacos' capacity limits where applying a command does not: for gray variants, and
+    /// configs that have only gray variants. Applying must stay as released, or a replay would
+    /// differ.
     fn check_capacity(
         &self,
         tables: &Tables,

@@ -6,18 +6,18 @@ use crate::durable::locks::change::Outcome;
 use nacre_proto::code::Code;
 use std::borrow::Cow;
 
-/// The answer to one command. The proposer gets it once the command is on disk and applied.
+/// The reply to one command. The proposer receives it once the command is on disk and applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
     /// The command was applied. `revision` counts the changes of the whole state.
     Done { revision: u64 },
-    /// The command was refused because of the replicated state. Nothing changed.
+    /// The command was rejected because of the replicated state. Nothing changed.
     Refused(Refused),
     /// The result of a lock command, and of no other.
     Lock(Outcome),
 }
 
-/// Why a command was refused.
+/// Why a command was rejected.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refused {
     /// The code in HTTP responses. On gRPC it becomes 500, except for capacity errors (`config.md`
@@ -49,9 +49,9 @@ pub enum Uncommitted {
     Latched,
     /// The Raft group has no leader.
     NoLeader,
-    /// The external database does not answer.
+    /// The external database is unreachable.
     Database,
-    /// The external database takes no writes.
+    /// The external database is read-only.
     DatabaseReadOnly,
     /// The command needs a higher cluster version.
     ClusterVersion,

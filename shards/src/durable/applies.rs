@@ -1,5 +1,5 @@
-//! The log of each source's recent applies, from which a client tells that its files are older than
-//! those that were applied. The store does not interpret the entries.
+//! The log of each source's recent applies, from which a client detects that its files are older
+//! than those that were applied. The store does not interpret the entries.
 
 use crate::budget::usage::Amount;
 use crate::codec::{DecodeError, Reader, Writer};

@@ -147,7 +147,7 @@ impl<'a> Batch<'a> {
     }
 
     /// Checks Nacos' capacity limits for the state after the batch, which adds `added` configs to
-    /// `counts`. The bases must have been checked, because they say which configs are new.
+    /// `counts`. The bases must have been checked, because they determine which configs are new.
     pub(super) fn check_capacity(
         &self,
         capacities: &Capacities,

@@ -132,7 +132,7 @@ pub struct NamespaceDraft<'a> {
 pub struct CapacityDraft<'a> {
     pub at_ms: u64,
     pub scope: Scope,
-    /// Of the namespace or group.
+    /// The id of the namespace or group.
     pub id: &'a str,
     pub sizes: Sizes,
 }

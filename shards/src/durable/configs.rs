@@ -41,7 +41,7 @@ pub struct Author {
     pub ip: Box<str>,
 }
 
-/// A config or gray variant that was removed. The tables no longer say by whom.
+/// A removed config or gray variant. The tables no longer record who removed it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Removal {
     pub key: ConfigKey,

@@ -7,7 +7,7 @@ use crate::key::{ConfigName, ServiceKey};
 use crate::naming::host::Host;
 use crate::naming::replicated::{self, Cluster, Override};
 
-/// Added to the texts of each object, for its records and indexes.
+/// Added to the string lengths of each object, for its records and indexes.
 pub const OBJECT_BYTES: usize = 256;
 
 /// A config without its variants.
@@ -51,7 +51,7 @@ pub fn cluster(cluster: &Cluster) -> Amount {
 }
 
 pub fn instance_override(service: &ServiceKey, over: &Override) -> Amount {
-    /// Two texts in a list.
+    /// Two strings in a list.
     const PAIR_BYTES: usize = 48;
     let pairs = over.metadata.iter().map(|(key, value)| PAIR_BYTES + key.len() + value.len());
     let names = service.text().len() + over.ip.len() + over.cluster.len();

@@ -217,8 +217,8 @@ impl History {
         numbers
     }
 
-    /// Numbers of the newest wanted rows of a namespace that are below `before`, newest first, and
-    /// the `before` of the next call unless all rows were searched. `is_wanted` is also passed
+    /// Numbers of the newest matching rows of a namespace that are below `before`, newest first,
+    /// and the `before` of the next call unless all rows were searched. `filter` is also passed
     /// whether a row is the newest of its config.
     pub fn recent(
         &self,

@@ -20,9 +20,9 @@ use change::Change;
 use nacre_proto::code::Code;
 use std::sync::Arc;
 
-/// Users of one cluster. The table is copied on each change, which takes 2 ms at this size. Beyond
-/// it: refused with 400. The limits here are part of the commands' semantics: they must be the same
-/// on all nodes.
+/// Users of one cluster. The table is copied on each change, which takes 2 ms at this size. Further
+/// users are rejected with 400. The limits here are part of the commands' semantics: they must be
+/// the same on all nodes.
 pub const USERS_MAX: usize = 16_384;
 
 /// Roles of one user.

@@ -101,13 +101,13 @@ pub(super) struct Context {
 }
 
 impl Context {
-    /// The answer to a successful command.
+    /// The reply to a successful command.
     pub fn done(&self) -> Answer {
         Answer::Done { revision: self.revision }
     }
 }
 
-/// The answer to a command that its kind does not handle, which is a defect.
+/// The reply to a command that its kind does not handle, which is a bug.
 pub(super) fn unhandled() -> Answer {
     Answer::refused(Code::ServerError, "no resource kind handles this command")
 }

@@ -55,7 +55,7 @@ pub enum Event {
 pub struct Locks {
     header: Header,
     table: LockTable,
-    /// Since the last publication.
+    /// The events since the last publication.
     pub(super) events: Vec<Event>,
 }
 

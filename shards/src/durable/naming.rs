@@ -5,8 +5,8 @@ use crate::codec::{DecodeError, Reader, Writer};
 use crate::key::{NAME_PART_BYTES_MAX, ServiceKey};
 use crate::naming::host::Host;
 
-/// One change. Texts and sizes were checked before it was proposed. Whether services and instances
-/// exist is checked when it is applied.
+/// One change. Its fields and sizes were validated before it was proposed. Whether services and
+/// instances exist is checked when it is applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Change<'a> {
     /// Registers a persistent instance, or replaces the one with the same address.
@@ -25,7 +25,7 @@ pub enum Change<'a> {
     Remove { service: Named<'a>, seen: u64 },
     /// Sets the health checks and metadata of one cluster.
     SetCluster { service: Named<'a>, cluster: ClusterDraft<'a> },
-    /// Sets overrides for instances: weight, enabled and metadata, as administrators want them.
+    /// Sets administrators' overrides for instances: weight, enabled and metadata.
     Edit { service: Named<'a>, edit: EditDraft<'a>, places: InstanceRefs<'a> },
     /// Removes overrides that still have the revision `seen`.
     Forget { service: Named<'a>, places: InstanceRefs<'a> },
@@ -48,7 +48,7 @@ pub struct Form<'a>(pub &'a [u8]);
 pub struct SettingsDraft<'a> {
     /// The bits of an `f32`.
     pub protect_threshold_bits: u32,
-    /// A JSON object with texts as values.
+    /// A JSON object with string values.
     pub metadata: &'a str,
     /// A JSON object with its `type`.
     pub selector: &'a str,
@@ -62,7 +62,7 @@ pub struct ClusterDraft<'a> {
     pub use_instance_port: bool,
     /// A JSON object with its `type`.
     pub checker: &'a str,
-    /// A JSON object with texts as values.
+    /// A JSON object with string values.
     pub metadata: &'a str,
 }
 
@@ -87,7 +87,7 @@ pub struct EditDraft<'a> {
     /// The bits of an `f64`.
     pub weight_bits: Option<u64>,
     pub enabled: Option<bool>,
-    /// A JSON object with texts as values. `None`: not given.
+    /// A JSON object with string values. `None`: not specified.
     pub metadata: Option<&'a str>,
 }
 
@@ -160,7 +160,7 @@ impl Flip<'_> {
         Ok(Flip { service, ip, port, healthy: read_bool(reader)?, seen: reader.u64()? })
     }
 
-    /// Encodes a list for [`Flips::of`].
+    /// Encodes a list for [`HealthChanges::new`].
     pub fn list<'a>(flips: impl ExactSizeIterator<Item = Flip<'a>>) -> Vec<u8> {
         let mut writer = Writer::with_capacity(flips.len() * FLIP_BYTES);
         writer.u64(flips.len() as u64);
@@ -186,7 +186,7 @@ impl InstanceRef<'_> {
         Ok(InstanceRef { ip, port, cluster: reader.text()?, seen: reader.u64()? })
     }
 
-    /// Encodes a list for [`InstanceRefs::of`].
+    /// Encodes a list for [`InstanceRefs::new`].
     pub fn list<'a>(places: impl ExactSizeIterator<Item = InstanceRef<'a>>) -> Vec<u8> {
         let mut writer = Writer::with_capacity(places.len() * FLIP_BYTES);
         writer.u64(places.len() as u64);
@@ -196,12 +196,12 @@ impl InstanceRef<'_> {
 }
 
 impl<'a> Flips<'a> {
-    /// A list that [`Flip::list`] encoded.
+    /// Wraps a list that [`HealthChange::list`] encoded.
     pub fn of(list: &'a [u8]) -> Self {
         Self(list)
     }
 
-    /// All entries. Ends at the first invalid one; `Change::read` refuses lists with invalid
+    /// All entries. Ends at the first invalid one; `NamingChange::read` rejects lists with invalid
     /// entries.
     pub fn iter(self) -> impl Iterator<Item = Flip<'a>> {
         items(self.0, Flip::read)
@@ -214,7 +214,7 @@ impl<'a> InstanceRefs<'a> {
         Self(list)
     }
 
-    /// All entries. Ends at the first invalid one; `Change::read` refuses lists with invalid
+    /// All entries. Ends at the first invalid one; `NamingChange::read` rejects lists with invalid
     /// entries.
     pub fn iter(self) -> impl Iterator<Item = InstanceRef<'a>> {
         items(self.0, InstanceRef::read)

@@ -1,4 +1,4 @@
-//! What the store knows of the owners of AI resources. `src/ai/README.md` has the record's format.
+//! The store's view of the owners of AI resources. `src/ai/README.md` has the record's format.
 
 use crate::auth::private::{Claim, DataIds, PrivateConfigs};
 use crate::auth::resource::Kind;

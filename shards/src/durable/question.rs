@@ -1,5 +1,5 @@
 //! Queries of the replicated state for data that the shared tables do not contain: history,
-//! namespaces, quotas. Answered on the Raft core, which reads history rows from disk.
+//! namespaces, quotas. Handled on the Raft core, which reads history rows from disk.
 
 use crate::codec::DecodeError;
 use crate::config::class::{ConfigClass, is_encoded_group, is_internal_group};
@@ -30,7 +30,7 @@ pub enum StateQuery {
     /// The newest rows of a namespace, newest first, without contents.
     Recent {
         namespace: Box<str>,
-        /// Only the last row of each config that is not there any more.
+        /// Only the last row of each deleted config.
         deleted: bool,
         /// Only rows with a lower number.
         before: u64,
@@ -76,7 +76,7 @@ impl StateQuery {
     }
 }
 
-/// The answer to a query.
+/// The reply to a query.
 #[derive(Debug, Clone, PartialEq)]
 pub enum StateReply {
     Page {
@@ -237,7 +237,7 @@ pub enum Lookup {
 }
 
 impl State {
-    /// Answers a query as far as memory allows. Takes some microseconds.
+    /// Evaluates a query as far as possible from memory. Takes a few microseconds.
     pub fn look(&self, question: &StateQuery) -> Lookup {
         let newest_first = |key: &ConfigKey| {
             let mut numbers = self.history().numbers_of(key);

@@ -32,8 +32,9 @@ use nacre_proto::text::Pairs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Persistent instances of one cluster, some 500 bytes of memory each. Beyond it: refused with 503.
-/// The limits here are part of the commands' semantics: they must be the same on all nodes.
+/// Persistent instances of one cluster, about 500 bytes of memory each. Further ones are rejected
+/// with 503. The limits here are part of the commands' semantics: they must be the same on all
+/// nodes.
 pub const INSTANCES_MAX: usize = 1_048_576;
 
 /// Persistent instances of one service. Each batch that changes the service copies its table, which

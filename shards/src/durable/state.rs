@@ -1,9 +1,10 @@
 //! The replicated state, built from committed commands. Lives on the Raft core.
 //!
-//! Applying a command is total and deterministic: any bytes give an answer. The same bytes in the
-//! same order give the same state, answers and records, whatever the node, its clock or its
-//! settings. What readers see changes only in [`State::settle`], [`State::loaded`] and a preload.
-//! So a batch becomes visible as a whole, and reads continue while a snapshot is loaded.
+//! Applying a command is total and deterministic: any bytes give a reply. The same bytes in the
+//! same order give the same state, replies and records, whatever the node, its clock or its
+//! settings. What readers see changes only in [`ReplicatedState::publish`],
+//! [`ReplicatedState::loaded`] and a preload. So a batch becomes visible atomically, and reads
+//! continue while a snapshot is loaded.
 
 pub use crate::durable::configs::{Author, Change, Removal};
 pub use crate::durable::kind::Part;
@@ -68,7 +69,7 @@ impl State {
         answer
     }
 
-    /// Call after each batch of applied entries, before their answers are sent. Makes the changes
+    /// Call after each batch of applied entries, before their replies are sent. Makes the changes
     /// visible to readers, and returns those that every core must be notified of.
     pub fn settle(&mut self) -> Arc<[Change]> {
         self.kinds.publish(&mut self.cx);
@@ -76,12 +77,14 @@ impl State {
         self.kinds.configs.take_changes(self.cx.part)
     }
 
-    /// Call before [`State::settle`], which forgets them. Returns who removed which configs.
+    /// Call before [`ReplicatedState::publish`], which clears them. Returns who removed which
+    /// configs.
     pub fn take_removals(&mut self) -> Vec<Removal> {
         std::mem::take(&mut self.kinds.configs.removals)
     }
 
-    /// Call before [`State::settle`], which forgets them. Returns the grants and offers to waiters.
+    /// Call before [`ReplicatedState::publish`], which clears them. Returns the grants and offers
+    /// to waiters.
     pub fn take_lock_events(&mut self) -> Vec<locks::Event> {
         std::mem::take(&mut self.kinds.locks.events)
     }
@@ -120,7 +123,7 @@ impl State {
     /// Loads one record of a checkpoint or snapshot. The tables may come in any order.
     ///
     /// # Errors
-    /// What is wrong with the record. The state is unchanged then.
+    /// The record is invalid. The state is unchanged then.
     pub fn load(&mut self, record: Record) -> Result<(), RecordError> {
         let table = record.table;
         self.take_in(&record).map_err(|reason| RecordError { table, reason })

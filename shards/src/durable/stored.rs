@@ -1,8 +1,8 @@
 //! Rows that a database holds instead of the log: configs, namespaces, quotas, users.
 //!
-//! The database's thread reads rows and decides on commands with a [`Scratch`]; the Raft core takes
-//! the resulting rows into the [`State`] that readers see. So a command has the same rules and
-//! answers whichever store is used.
+//! The database thread reads rows and evaluates commands with a [`ScratchState`]; the Raft core
+//! loads the resulting rows into the [`ReplicatedState`] that readers see. So a command has the
+//! same rules and replies whichever store is used.
 
 use crate::auth::identities::{Identities, Permission, Rights, User};
 use crate::auth::resource::Pattern;
@@ -24,7 +24,7 @@ use crate::key::PUBLIC;
 use crate::key::{ConfigKey, ConfigName};
 use std::sync::Arc;
 
-/// One row as it is now; `None`, or an empty list, if it is gone.
+/// The current state of one row; `None`, or an empty list, if it was deleted.
 #[derive(Debug, Clone, PartialEq)]
 pub enum StoredRow {
     /// With its gray variants, in the order of [`sorted`].
@@ -53,7 +53,7 @@ pub enum StoredRow {
 }
 
 impl StoredRow {
-    /// The same row, gone.
+    /// The deletion of this row.
     pub fn gone(&self) -> Self {
         match self {
             Self::Config { key, .. } => {
@@ -75,14 +75,14 @@ pub fn sorted(mut grays: Vec<Gray>) -> Box<[Gray]> {
     grays.into()
 }
 
-/// A permission from its columns; `None` if the rights are none of Nacos'.
+/// A permission from its columns; `None` if Nacos does not define the action.
 pub fn permission(resource: &str, action: &str) -> Option<Permission> {
     let action = Rights::parse(action)?;
     Some(Permission { pattern: Pattern::new(resource), action })
 }
 
 impl State {
-    /// Takes in a row of the database. Readers see it after the next [`State::settle`].
+    /// Loads a row of the database. Readers see it after the next [`ReplicatedState::publish`].
     pub fn take_row(&mut self, row: StoredRow) {
         match row {
             StoredRow::Config { key, formal, grays } => {
@@ -117,7 +117,7 @@ impl State {
         }
     }
 
-    /// Takes over the signing key of tokens from the state that the log holds.
+    /// Copies the signing key of tokens from the Raft log's state.
     pub fn take_signing_key(&mut self, of_log: &Identities) {
         if self.kinds.identity.there.signing_key != of_log.signing_key {
             self.kinds.identity.there.signing_key.clone_from(&of_log.signing_key);
@@ -164,13 +164,13 @@ impl Configs {
 #[derive(Debug, PartialEq)]
 pub struct Verdict {
     pub answer: Answer,
-    /// The rows that change. Ids and times of new ones are the database's to give.
+    /// The rows that change. The database assigns the ids and times of new ones.
     pub rows: Vec<StoredRow>,
     /// The rows of history to add, with their contents.
     pub history: Vec<HistoryRow>,
 }
 
-/// A record that a command has just written cannot be decoded, which is a defect.
+/// A record that a command has just written cannot be decoded, which is a bug.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("failed to decode a record of an applied command: {0}")]
 pub struct ScratchError(DecodeError);
@@ -185,7 +185,7 @@ impl Default for Scratch {
     }
 }
 
-/// How many formal configs there are, for commands that enforce quotas.
+/// The numbers of formal configs, for commands that enforce quotas.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Counted {
     pub total: usize,
@@ -197,7 +197,7 @@ impl Scratch {
     /// Applies a command to `rows`: all rows that it depends on.
     ///
     /// # Errors
-    /// A record that the command has made cannot be read, which is a defect.
+    /// A record that the command has written cannot be decoded, which is a bug.
     pub fn decide(
         &mut self,
         command: &Command<'_>,
@@ -276,7 +276,7 @@ impl Scratch {
         }
     }
 
-    /// The row of an insert has the new content, which its record leaves to the config's.
+    /// Fills in the content of an insert's row, which is stored only with the config.
     fn complete(&self, row: &mut HistoryRow) {
         if row.content.is_none() {
             let entry = self.0.kinds.configs.entries.get(row.key.name());

@@ -186,7 +186,7 @@ fn only_a_publish_with_a_comment_has_the_new_opcode() {
     assert_eq!((plain.required_version(), commented.required_version()), (1, 3));
 }
 
-/// The same for services and persistent instances.
+/// The released encodings of services and persistent instances must never change.
 #[test]
 fn the_forms_of_naming_are_the_released_ones() {
     const START: &[u8] = b"\x06public\x01G\x01s";

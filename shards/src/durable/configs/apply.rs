@@ -17,7 +17,7 @@ use crate::durable::{Table, record, version};
 use crate::key::{ConfigKey, ConfigName};
 use nacre_proto::code::Code;
 
-/// Source data for the history row.
+/// The attribution and limits of a history row.
 #[derive(Clone, Copy)]
 struct By<'a> {
     at_ms: u64,
@@ -289,7 +289,8 @@ impl Configs {
     }
 }
 
-/// The new data of the config. Its time never goes back, whatever the proposers' clocks say.
+/// The new data of the config. Its modification time never decreases, even if the proposers' clocks
+/// differ.
 fn draft<'a>(publish: &Publish<'a>, old: Option<&Variant>, revision: u64) -> Draft<'a> {
     Draft {
         content: publish.content,

@@ -11,10 +11,10 @@ pub const NAME_UNITS_MAX: usize = 50;
 /// UTF-16 units of a permission's resource: the larger of Nacos' columns.
 pub const RESOURCE_UNITS_MAX: usize = 512;
 
-/// Bytes of a password. bcrypt ignores the rest, so longer ones are refused.
+/// Bytes of a password. bcrypt ignores the rest, so longer ones are rejected.
 pub const PASSWORD_BYTES_MAX: usize = 72;
 
-/// One change. [`Change::check`] must succeed before it is proposed.
+/// One change. [`IdentityChange::check`] must succeed before it is proposed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Change<'a> {
     /// Creates the first administrator, unless there is one.
@@ -57,7 +57,7 @@ pub enum Change<'a> {
     },
 }
 
-/// Why a text is invalid. The client gets it with status 400.
+/// Why a name or resource is invalid. The client receives it with status 400.
 pub type InvalidText = std::borrow::Cow<'static, str>;
 
 fn fits(text: &str, what: &'static str, units_max: usize) -> Result<(), InvalidText> {
@@ -85,10 +85,10 @@ impl<'a> Change<'a> {
         }
     }
 
-    /// Checks that need no state: empty texts, lengths, characters.
+    /// Checks that need no state: empty strings, lengths, characters.
     ///
     /// # Errors
-    /// Why a text is invalid.
+    /// A name or resource is invalid.
     pub fn check(&self) -> Result<(), InvalidText> {
         let user = |name: &str| fits(name, "username", NAME_UNITS_MAX);
         let named = |role: &str| fits(role, "role", NAME_UNITS_MAX);

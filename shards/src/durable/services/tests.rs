@@ -345,7 +345,7 @@ fn take(bench: &mut Fixture, step: &Step) -> Answer {
 }
 
 proptest! {
-    /// Invariant: equal commands give equal state, answers and records, regardless of batches and
+    /// Invariant: equal commands give equal state, replies and records, regardless of batches and
     /// restarts.
     #[test]
     fn any_history_is_the_same_after_a_restart(

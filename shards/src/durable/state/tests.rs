@@ -573,7 +573,7 @@ fn same(a: &State, b: &State) {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(96))]
 
-    /// Invariant: the same commands give the same state, answers and records, and the records give
+    /// Invariant: the same commands give the same state, replies and records, and the records give
     /// the same state again.
     #[test]
     fn every_node_comes_to_the_same(acts in vec(act(), 0..60)) {

@@ -84,7 +84,7 @@ fn refusals_are_those_of_the_log_and_leave_nothing_behind() {
     let verdict = scratch.decide(&command, vec![there("one")], Counted::default()).unwrap();
     let Answer::Refused(refused) = &verdict.answer else { panic!("{verdict:?}") };
     assert_eq!((refused.code, verdict.rows.len()), (Code::ResourceConflict, 0));
-    // With the row gone, any md5 is accepted: nothing of the refused command is left.
+    // Without the row, any md5 is accepted: the rejected command has left no state.
     let verdict = scratch.decide(&command, vec![], Counted::default()).unwrap();
     assert!(matches!(verdict.answer, Answer::Done { .. }));
     let quotas = Some(Quotas { cluster: 3, namespace: 2, content_bytes: 9 });
@@ -157,7 +157,7 @@ fn readers_see_rows_and_listeners_are_told_of_new_contents_only() {
     stored.take_row(formal(Some(variant("one", 6))));
     assert!(stored.settle().is_empty(), "the same content");
     assert_eq!(tables.get(NAME).unwrap().formal.as_ref().unwrap().id, 6);
-    // The log's part has configs of an earlier run: they stay out of sight.
+    // The log's state has configs of an earlier run, which stay invisible.
     let old = Publish { name: ConfigName { data_id: "b", ..NAME }, ..publish("old") };
     log.apply(1, &Command::Publish(old).encode(), &mut Vec::new());
     assert!(log.settle().is_empty());
