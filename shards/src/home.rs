@@ -5,9 +5,9 @@
 //! contract between home and owner"):
 //!
 //! * Requests to one owner core are sent in the order in which they were made, even if they had to
-//!   wait for room.
+//!   wait for queue capacity.
 //! * What a connection publishes and subscribes to is recorded when the request is sent, not when
-//!   it is answered. So a connection can end at any time, and everything it holds is withdrawn.
+//!   its reply arrives. So a connection can end at any time, and everything it holds is withdrawn.
 //! * A response is written before any push of a later state.
 
 mod api;
@@ -227,7 +227,8 @@ impl HomeState {
         }
     }
 
-    /// Call once a turn. Sends requests that waited for room, and at most `pushes` pushes.
+    /// Call once per turn. Sends requests that waited for queue capacity, and at most `pushes`
+    /// pushes.
     pub fn drain(&mut self, pushes: usize, turn: &mut Turn<'_>) {
         self.cx.env.lanes.flush(turn);
         if self.cx.env.phase == Phase::Stopping {
@@ -341,8 +342,8 @@ impl HomeState {
         self.subscriptions.has_work() || self.service_watches.has_work()
     }
 
-    /// The server stops: from now on nothing is pushed, and closed connections change no list. All
-    /// clients are told to connect elsewhere.
+    /// Begins the shutdown: from now on nothing is pushed, and closed connections change no list.
+    /// All clients are redirected.
     pub(crate) fn stop(&mut self) {
         self.cx.env.phase = Phase::Stopping;
         self.cx.conns.restart_resets();

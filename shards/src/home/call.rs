@@ -159,7 +159,7 @@ impl HomeState {
         }
     }
 
-    /// Asks what the HTTP API can ask too. The answer is written by `write`.
+    /// Sends a read that the HTTP API also offers. `write` encodes the response.
     pub(crate) fn read(
         &mut self,
         waiter: Waiter,
@@ -185,7 +185,7 @@ impl HomeState {
         }
     }
 
-    /// The service's owner core, if there is room for a request that may be refused.
+    /// The service's owner core, if its queue has capacity for a request that may be rejected.
     pub(crate) fn owner_with_room(
         &mut self,
         service: &ServiceKey,

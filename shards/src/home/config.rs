@@ -66,7 +66,7 @@ impl ConfigListeners {
     }
 
     /// Registers a listener, or updates it. The caller has checked the limits. Returns false if the
-    /// client must not be told yet that its copy differs.
+    /// client must not be notified yet that its copy differs.
     pub(crate) fn listen(
         &mut self,
         cx: &mut Context,

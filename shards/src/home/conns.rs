@@ -132,7 +132,7 @@ impl Connections {
         self.answer_late(waiter, body, 0, turn);
     }
 
-    /// Like [`HomeState::answer`], after `delay_ms`.
+    /// Like [`HomeState::respond`], after `delay_ms`.
     pub(crate) fn answer_late(
         &mut self,
         Waiter { conn, stream }: Waiter,

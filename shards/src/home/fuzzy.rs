@@ -185,7 +185,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         }
     }
 
-    /// Handles the directory core's answer to a watch request: queues the messages for the client.
+    /// Handles the directory core's reply to a watch request: queues the messages for the client.
     pub(crate) fn watched(
         &mut self,
         cx: &mut Context,
@@ -219,7 +219,8 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         }
     }
 
-    /// Sends pending changes of names again, with their current state. `truth` returns that state.
+    /// Sends pending changes of names again, with their current state. `current` returns that
+    /// state.
     pub(crate) fn refresh(
         &mut self,
         cx: &mut Context,
@@ -330,7 +331,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         }
     }
 
-    /// Queues a connection to be looked at in the next round.
+    /// Queues a connection for the next round.
     pub(crate) fn resume_fuzzy(&mut self, cx: &mut Context, slot: u32) {
         if cx.env.phase == Phase::Stopping {
             return;
@@ -341,7 +342,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         }
     }
 
-    /// A client answered a fuzzy watch message.
+    /// Handles a client's ack of a fuzzy watch message.
     pub(crate) fn fuzzy_acknowledged(
         &mut self,
         cx: &mut Context,

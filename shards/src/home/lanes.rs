@@ -1,12 +1,12 @@
-//! Core requests in flight to each owner core, and those that wait for room.
+//! Requests in flight to each owner core, and those that wait for queue capacity.
 //!
-//! Every request reserves the place of its response, so their number is limited for each pair of
+//! Every request reserves capacity for its response, so their number is limited for each pair of
 //! cores.
 //!
-//! * Requests that must not be refused (a client is gone, an interest ended) wait here without a
-//!   limit. There is at most one for each thing that clients hold.
-//! * Requests that may be refused wait behind them, and are refused beyond their share. So when
-//!   many clients disconnect at once, the calls of others are delayed, not refused.
+//! * Mandatory requests (a disconnect, the end of an interest) wait here without a limit. There is
+//!   at most one for each thing that clients hold.
+//! * Optional requests wait behind them, and are rejected beyond their share. So when many clients
+//!   disconnect at once, the calls of others are delayed, not rejected.
 //!
 //! Invariant: a waiting request is never overtaken by a later one to the same core.
 
@@ -29,7 +29,7 @@ pub struct Lanes {
     waiting: Vec<VecDeque<Waiting>>,
     /// The number of requests in all queues.
     queued: usize,
-    /// For each queue, how many of the waiting requests are refusable.
+    /// For each queue, how many of the waiting requests are optional.
     refusable: Vec<u32>,
     /// [`crate::settings::PlantedBug::WaitingIsOvertaken`].
     overtakes: bool,
@@ -60,8 +60,8 @@ impl Lanes {
         Self { overtakes, ..self }
     }
 
-    /// Whether a refusable request to `to` is accepted now. It is sent or queued; the queue holds
-    /// at most as many refusable requests as may be in flight.
+    /// Whether an optional request to `to` is accepted now. It is sent or queued; the queue holds
+    /// at most as many optional requests as may be in flight.
     pub fn has_room(&mut self, to: Owner, turn: &mut Turn<'_>) -> bool {
         if to.0 == self.core {
             return true;
@@ -74,8 +74,8 @@ impl Lanes {
         self.limits.requests_max - self.limits.requests_reserved
     }
 
-    /// Sends a refusable request, or queues it behind those that wait. [`Lanes::has_room`] must
-    /// have returned true.
+    /// Sends an optional request, or queues it behind those that wait. [`CoreQueues::has_capacity`]
+    /// must have returned true.
     pub fn send(&mut self, to: Owner, core_request: CoreRequest, turn: &mut Turn<'_>) {
         let at = usize::from(to.0.0);
         let goes = |lanes: &Self| lanes.waiting[at].is_empty() && lanes.takes(at, true);
@@ -96,7 +96,7 @@ impl Lanes {
         turn.effects.push(Effect::CoreRequest { to, core_request });
     }
 
-    /// Sends a request that must not be refused, or queues it until there is room.
+    /// Sends a mandatory request, or queues it until there is capacity.
     pub fn send_or_queue(&mut self, to: Owner, core_request: CoreRequest, turn: &mut Turn<'_>) {
         let at = usize::from(to.0.0);
         if to.0 != self.core {
@@ -135,7 +135,7 @@ impl Lanes {
         self.in_flight.iter().zip(&self.waiting).map(room)
     }
 
-    /// Sends waiting requests for which there is room now.
+    /// Sends queued requests for which there is capacity now.
     pub fn flush(&mut self, turn: &mut Turn<'_>) {
         if self.queued == 0 {
             return;
@@ -145,12 +145,12 @@ impl Lanes {
         }
     }
 
-    /// Requests waiting for room.
+    /// Requests that wait for capacity.
     pub fn waiting(&self) -> usize {
         self.queued
     }
 
-    /// Requests to other cores that are sent and not answered.
+    /// Requests to other cores that await a reply.
     pub fn in_flight(&self) -> usize {
         self.in_flight.iter().map(|count| *count as usize).sum()
     }

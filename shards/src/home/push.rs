@@ -36,7 +36,7 @@ pub struct Subscriptions<M: PushModule> {
     pairs: Index,
     /// Index of `topics` by key.
     by_key: Index,
-    /// Single subscriptions to look at. May contain numbers that were removed or reused; looking at
+    /// Single subscriptions to check. May contain numbers that were removed or reused; checking
     /// them is harmless.
     ready: VecDeque<u32>,
     /// Topics whose subscribers are being notified, in turn. May contain outdated numbers, too.

@@ -1,13 +1,13 @@
 //! The unary requests of Nacos' gRPC, one file for each, or for a few that share most of their
-//! code. A file says which permission the request needs, checks it in the order of Nacos, and
-//! carries it out.
+//! code. A file declares the permission that the request needs, validates it in the same order as
+//! Nacos, and executes it.
 //!
-//! To add a request, write its members (`proto/src/naming.rs`, `proto/src/config.rs`), its row in
-//! `proto/src/request.rs`, its file here, and its line in `of`. It can ask the owner core all
-//! that the HTTP API asks (`HomeState::read`).
+//! To add a request, write its fields (`proto/src/naming.rs`, `proto/src/config.rs`), its row in
+//! `proto/src/request.rs`, its file here, and its line in `handler`. It can use every owner call of
+//! the HTTP API (`HomeState::read`).
 //!
-//! An expected failure is answered with the request's own response type, since SDKs retry a call
-//! that is answered with `ErrorResponse` (`grpc-protocol.md` 15).
+//! An expected failure uses the request's own response type, since SDKs retry a call that returns
+//! `ErrorResponse` (`grpc-protocol.md` 15).
 
 pub mod config_batch_listen;
 mod config_fuzzy_watch;
@@ -32,7 +32,7 @@ use nacre_proto::request::{Kind, Request};
 /// The response, or `None` if it follows later.
 pub(crate) type Outcome = Result<Option<Body>, Refusal>;
 
-/// What a request comes with.
+/// The context of a request.
 pub(crate) struct UnaryCall<'a> {
     pub waiter: Waiter,
     pub kind: Kind,
@@ -42,7 +42,7 @@ pub(crate) struct UnaryCall<'a> {
     pub author: &'a str,
 }
 
-/// A type of request. No method has a default: who adds a type must decide on each.
+/// A type of request. No method has a default, so that a new type must decide on each.
 pub(crate) trait UnaryRequest {
     /// The permission that it needs (`grpc-protocol.md` 9.1, 11); `None` if it needs none.
     fn permission(&self) -> Option<(Action, Resource<'_>)>;
@@ -50,7 +50,7 @@ pub(crate) trait UnaryRequest {
     /// Whether the connection gets changes pushed after the response.
     fn creates_subscription(&self) -> bool;
 
-    /// Carries it out, or sends it to the core that can. The permission was checked before.
+    /// Executes the request, or sends it to the core that can. The permission was checked before.
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome;
 }
 

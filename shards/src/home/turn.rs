@@ -6,7 +6,7 @@ use crate::message::effect::{Effect, Effects};
 use crate::time::Now;
 use std::collections::VecDeque;
 
-/// The phase of the node's life.
+/// The node's lifecycle phase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
     Starting,
@@ -18,11 +18,10 @@ pub enum Phase {
 /// The arguments and output buffers of one call of the shard.
 pub struct Turn<'a> {
     pub now: Now,
-    /// Time as clients experienced it: `tick_ms` without the gaps in which this process did not
-    /// run.
+    /// Running time: `tick_ms` without the stalls of this process.
     pub lived_ms: u64,
     pub effects: &'a mut Effects,
-    /// Requests to the owner side of this core, carried out before the call returns.
+    /// Requests to the owner side of this core, executed before the call returns.
     pub local: &'a mut VecDeque<CoreRequest>,
 }
 

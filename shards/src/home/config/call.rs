@@ -1,4 +1,4 @@
-//! What requests of the config module share: whom they come from, and commands for the Raft core.
+//! Shared by the config module's requests: client labels, and proposals to the Raft core.
 
 use crate::config::gray::{ConnectionLabels, Labels};
 use crate::durable::answer::{Answer, Uncommitted};
@@ -34,7 +34,7 @@ impl ClientLabels<'_> {
 }
 
 impl HomeState {
-    /// Sends a command to the Raft core, or refuses it if the queue there is full.
+    /// Sends a command to the Raft core, or rejects it if the queue is full.
     pub(crate) fn propose(
         &mut self,
         waiter: Waiter,
@@ -49,7 +49,7 @@ impl HomeState {
 }
 
 impl Connections {
-    /// The Raft core's answer to a command.
+    /// Handles the Raft core's reply to a command.
     pub(crate) fn proposed(
         &mut self,
         env: &mut Env,
@@ -81,7 +81,7 @@ impl Connections {
         self.answer_late(waiter, body, delay_ms, turn);
     }
 
-    /// `tag` is that of the request; it overrides the connection's.
+    /// The labels of a request's client. `tag` is the request's, and overrides the connection's.
     pub(crate) fn who<'a>(&'a self, waiter: Waiter, tag: Option<&'a str>) -> ClientLabels<'a> {
         let connection = self.get(waiter.conn);
         let profile = connection.map(|connection| self.profile(connection));

@@ -1,6 +1,6 @@
 //! Queries config clients for their metrics on behalf of an operator (`config.md` 15). Each client
-//! gets a request on its stream, and answers are collected for one second. Clients that have not
-//! answered by then are left out.
+//! gets a request on its stream, and responses are collected for one second. Clients that have not
+//! responded by then are omitted.
 //!
 //! Runs on the home core of the clients.
 
@@ -20,7 +20,7 @@ struct PendingQuery {
     from: Core,
     waiter: Waiter,
     until_ms: u64,
-    /// Connections that have not answered yet, with the number of the request sent to each.
+    /// Connections that have not responded yet, with the number of the request sent to each.
     asked: Vec<(ConnKey, u64)>,
     answers: Vec<Bytes>,
 }

@@ -74,12 +74,12 @@ impl ConfigFixture {
         self.bench.handle(Message::Call { conn, stream: 5, app: None, author: None, tag, request })
     }
 
-    /// Sends a request that must have exactly one answer, and returns it.
+    /// Sends a request that must have exactly one response, and returns it.
     pub fn answer(&mut self, conn: ConnKey, kind: Kind, json: &str) -> Value {
         one_reply(&self.call(conn, kind, json))
     }
 
-    /// Applies the proposals among the effects and delivers the changes and answers to the home
+    /// Applies the proposals among the effects and delivers the changes and replies to the home
     /// side. Returns the resulting effects.
     pub fn carry_out(&mut self, effects: &[Effect]) -> Vec<Effect> {
         let mut answers = Vec::new();
@@ -142,7 +142,7 @@ impl ConfigFixture {
         self.carry_out(&[])
     }
 
-    /// Listens to a config with the given MD5. Returns the answer.
+    /// Listens to a config with the given MD5. Returns the response.
     pub fn listen(&mut self, conn: ConnKey, data_id: &str, tenant: &str, md5: &str) -> Value {
         let json = format!(
             r#"{{"configListenContexts":[{{"dataId":"{data_id}","group":"g","tenant":{tenant},

@@ -23,7 +23,7 @@ use bytes::Bytes;
 use nacre_proto::config::ConfigPublishRequest;
 
 impl HomeState {
-    /// Handles one call. The answer is sent now or later.
+    /// Handles one call. The reply is sent now or later.
     pub(crate) fn config_open(
         &mut self,
         ticket: u32,
@@ -151,7 +151,7 @@ impl HomeState {
         Ok(())
     }
 
-    /// Sends a command to the Raft core; the result arrives as [`Answer::Proposed`].
+    /// Sends a command to the Raft core; the result arrives as a `Proposed` reply.
     pub(crate) fn propose_open(
         &mut self,
         ticket: u32,

@@ -2,7 +2,7 @@
 //!
 //! A poll is compared with the tables and registered in the same turn, and cores are notified of a
 //! change only after the tables were swapped. So no change is missed between the two steps. When a
-//! config changes, its polls are looked at in bounded slices, one a turn. A poll is answered, with
+//! config changes, its polls are checked in bounded slices, one per turn. A poll completes, with
 //! that one config, only if the variant its client would receive differs from the client's copy. A
 //! held poll costs one record, one more for each config, and an entry in the timer wheel: no task
 //! and no timer of its own.
@@ -74,11 +74,11 @@ const _: () = assert!(Slab::<PollLink>::ENTRY_BYTES <= 48, "a million of them a 
 struct PolledConfig {
     key: ConfigKey,
     waits: Vec<u32>,
-    /// Its polls are being looked at: it is in [`Polls::fanning`].
+    /// Its polls are being checked: it is in [`Polls::fanning`].
     fanning: bool,
     /// It changed during the current round, so another round follows.
     again: bool,
-    /// Waits below this index were not looked at in this round.
+    /// Waits below this index have not been checked in this round.
     cursor: u32,
 }
 
@@ -92,7 +92,7 @@ pub struct Polls {
     by_key: Index,
     /// Index of `held`.
     by_ticket: Index,
-    /// Configs whose polls are being answered, in turn. May contain numbers of removed configs.
+    /// Configs whose polls are being checked, round-robin. May contain numbers of removed configs.
     fanning: VecDeque<u32>,
     pub(crate) receipts: Receipts,
     pub(crate) ledger: Ledger,
@@ -121,7 +121,7 @@ impl Polls {
         self.held.is_empty()
     }
 
-    /// Whether polls can be answered now.
+    /// Whether polls are ready to complete.
     pub fn has_work(&self) -> bool {
         !self.fanning.is_empty()
     }
@@ -184,7 +184,7 @@ impl Polls {
         config
     }
 
-    /// Removes a poll. Returns the ticket of the HTTP call to answer.
+    /// Removes a poll. Returns the ticket of its HTTP call.
     fn end(&mut self, poll: u32, is_answered: bool, tables: &Tables) -> Option<u32> {
         let held = self.held.remove(poll)?;
         self.by_ticket.remove(&held.ticket, poll);
@@ -210,7 +210,7 @@ impl Polls {
         Some(held.ticket)
     }
 
-    /// The HTTP client disconnected: removes its poll without an answer.
+    /// The HTTP client disconnected: removes its poll without a response.
     pub(crate) fn leave(&mut self, ticket: u32, tables: &Tables) {
         let has_it = |at| self.held[at].ticket == ticket;
         if let Some(poll) = self.by_ticket.find(&ticket, has_it) {
@@ -222,7 +222,7 @@ impl Polls {
     pub(crate) fn config_changed(&mut self, key: &ConfigKey) {
         let Some(config) = self.config(key) else { return };
         let awaited = &mut self.configs[config];
-        // Waits that this round has already looked at must be looked at again.
+        // Waits that this round has already checked must be checked again.
         if std::mem::replace(&mut awaited.fanning, true) {
             awaited.again = true;
         } else {
@@ -269,7 +269,7 @@ impl Polls {
         }
     }
 
-    /// The config's next wait to look at in this round; `None` when the round has ended.
+    /// The config's next wait to check in this round; `None` when the round has ended.
     fn next_of(&mut self, config: u32) -> Option<u32> {
         let awaited = self.configs.get_mut(config)?;
         if !awaited.fanning {
@@ -287,7 +287,7 @@ impl Polls {
         Some(awaited.waits[awaited.cursor as usize])
     }
 
-    /// The change to answer with, if the client would receive another variant than it has.
+    /// The change to respond with, if the client's variant differs from its copy.
     fn change_for(&self, wait: u32, entry: Option<&Arc<Entry>>) -> Option<Changed> {
         let wait = &self.waits[wait];
         let labels = self.held[wait.poll].labels();

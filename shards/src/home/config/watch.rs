@@ -2,7 +2,7 @@
 //! every core reads, in bounded slices, one a turn.
 //!
 //! Configs that appear during a scan are added to its matches, and all matches are looked up again
-//! at the end. Then the call is answered and the pattern is activated, in one turn, so that no
+//! at the end. Then the response is sent and the pattern is activated, in one turn, so that no
 //! change is missed.
 
 pub mod scan;
@@ -37,7 +37,7 @@ pub struct Scan {
     watch: Box<Watch>,
     pattern: Pattern,
     /// The client restarts its synchronisation, so its list of known names is ignored: it received
-    /// the answer of an earlier watch request in between.
+    /// the response to an earlier watch request in between.
     from_nothing: bool,
     next_slot: u32,
     /// The matches; at most one more than may be sent.

@@ -13,14 +13,15 @@ use std::num::NonZeroU64;
 /// The stage of a connection (`grpc-protocol.md` 6.2).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
-    /// The transport is connected. Only ServerCheck is answered.
+    /// The transport is connected. Only ServerCheck is served.
     Accepted,
     /// It has used a service that needs no setup, such as gRPC's health service. It may stay open
     /// without one.
     WithoutSetup,
     /// ConnectionSetup was accepted.
     Registered,
-    /// The server has closed it, but the transport has not reported its end yet. Calls are refused.
+    /// The server has closed it, but the transport has not reported its end yet. Calls are
+    /// rejected.
     Closing,
 }
 
@@ -32,7 +33,7 @@ pub enum Waiting {
     Detection,
     /// To the request to reconnect to another server; after that, the end of the connection.
     Reset,
-    /// The same, but the client may stay.
+    /// Like `Reset`, but the client may stay.
     OptionalReset,
 }
 

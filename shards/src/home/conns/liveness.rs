@@ -52,7 +52,7 @@ impl Connection {
 }
 
 impl Phase {
-    /// The close reason for connections that were told to connect elsewhere.
+    /// The close reason for connections that were redirected.
     fn reset_reason(self) -> CloseReason {
         match self {
             Phase::Stopping => CloseReason::Stopping,
@@ -155,7 +155,7 @@ impl Connections {
         Err(Close(conn, reason))
     }
 
-    /// Sends a detection request to a silent client. A congested connection gets none, but the same
+    /// Sends a detection request to an idle client. A congested connection gets none, but the same
     /// time to show activity.
     fn detect(&mut self, env: &mut Env, conn: ConnKey, turn: &mut Turn<'_>) {
         let now_ms = turn.lived_ms;
@@ -172,8 +172,8 @@ impl Connections {
         self.arm_connection(env, conn.slot, now_ms);
     }
 
-    /// Handles the answer to a request about the connection itself. Returns false if it was the
-    /// answer to something else.
+    /// Handles the response to a request about the connection itself. Returns false if it belongs
+    /// to another request.
     pub(crate) fn connection_acknowledged(
         &mut self,
         env: &mut Env,
@@ -244,7 +244,7 @@ impl Connections {
         Ok(())
     }
 
-    /// Tells some clients to connect elsewhere.
+    /// Redirects some clients to another server.
     pub(crate) fn reset(&mut self, env: &mut Env, reset: &Reset, turn: &mut Turn<'_>) {
         let registered = |connection: &Connection| connection.stage == Stage::Registered;
         // Lock clients are not rebalanced. They do leave a node that cannot write, which names no
@@ -286,8 +286,7 @@ impl Connections {
         self.arm_connection(env, conn.slot, turn.lived_ms);
     }
 
-    /// Tells a registered client to connect elsewhere; closes a connection without a completed
-    /// setup.
+    /// Redirects a registered client; closes a connection without a completed setup.
     pub(crate) fn send_reset(
         &mut self,
         env: &mut Env,

@@ -1,7 +1,8 @@
 //! The services that one connection publishes.
 //!
-//! The set is updated when a request is sent, not when it is answered. Requests to one owner core
-//! keep their order, so it always contains exactly what must be withdrawn when the connection ends.
+//! The set is updated when a request is sent, not when its reply arrives. Requests to one owner
+//! core keep their order, so it always contains exactly what must be withdrawn when the connection
+//! ends.
 
 use crate::key::ServiceKey;
 use ahash::RandomState;

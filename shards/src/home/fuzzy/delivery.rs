@@ -58,7 +58,7 @@ impl<N> Default for Fuzzy<N> {
 #[derive(Debug)]
 pub(super) struct Watching {
     pub pattern: Box<str>,
-    /// Added and removed names are sent. False until the watch request was answered.
+    /// Added and removed names are sent. False until the response to the watch request.
     pub active: bool,
 }
 
@@ -226,8 +226,8 @@ impl<N: Name> Fuzzy<N> {
         }
     }
 
-    /// Updates all pending changes to the current state and sends them again, after the answer of a
-    /// watch request. `truth` returns `None` for names that the watch does not match.
+    /// Updates all pending changes to the current state and sends them again, after the response to
+    /// a watch request. `current` returns `None` for names that the watch does not match.
     pub(super) fn refresh(&mut self, truth: impl Fn(&N) -> Option<NameChange>, now: u64) {
         for delivery in &mut self.deliveries {
             if let Payload::Change { name, change } = &mut delivery.what

@@ -166,7 +166,7 @@ impl<N: Name> Patterns<N> {
         None
     }
 
-    /// Queues a connection whose messages are to be looked at.
+    /// Queues a connection that may have messages to send.
     pub fn look_at(&mut self, slot: u32) {
         self.ready.push_back(slot);
     }

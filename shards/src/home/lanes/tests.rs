@@ -65,7 +65,7 @@ fn what_may_be_refused_waits_behind_a_crowd_that_leaves() {
         }
         assert!(!home.cx.env.lanes.has_room(Owner(OWNER), turn), "the queue is full");
     });
-    // Requests that must not be refused may use the whole lane, the others only their share.
+    // Mandatory requests may use the whole queue, the others only their share.
     for _ in 0..2 * limits.requests_max {
         bench.tell(CoreReply::Confirmed);
         bench.drain();

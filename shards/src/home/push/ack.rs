@@ -1,4 +1,4 @@
-//! What becomes of a push: acknowledged, refused, or unanswered. Only the id of an ack and
+//! The outcomes of a push: acknowledged, rejected, or timed out. Only the id of an ack and
 //! `resultCode == 200` matter (`grpc-protocol.md` 15).
 
 use crate::home::conns::Close;
@@ -188,7 +188,7 @@ impl<M: PushModule> Subscriptions<M> {
         }
     }
 
-    /// Records in the trace what happened to a subscription's last push or answer.
+    /// Records in the trace what happened to a subscription's last push or response.
     pub(crate) fn note(
         &mut self,
         cx: &mut Context,

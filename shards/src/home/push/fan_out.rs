@@ -52,7 +52,7 @@ impl<M: PushModule> Subscriptions<M> {
         }
     }
 
-    /// Starts a round in which all subscribers of a topic are told its latest state. If one is in
+    /// Starts a round that pushes a topic's latest state to all its subscribers. If one is in
     /// progress, another follows.
     pub(crate) fn start_fan(&mut self, cx: &mut Context, topic: u32) {
         self.measure(cx, topic);
@@ -153,8 +153,8 @@ impl<M: PushModule> Subscriptions<M> {
     /// subscribers do not wait for one with many.
     ///
     /// The cursor moves down. A subscriber that leaves is replaced by the last one of the list,
-    /// which was already looked at or moves to an index still to come. So none is missed, and some
-    /// are looked at twice. New subscribers are appended; they were just answered with the latest
+    /// which was already visited or moves to an index still to come. So none is missed, and some
+    /// are visited twice. New subscribers are appended; their response has just carried the latest
     /// state.
     fn fan_slice(
         &mut self,

@@ -1,10 +1,10 @@
-//! Calls that wait for the next state of a service: for subscribers that are tasks of this core and
-//! no connections, such as typed gRPC streams.
+//! Calls that wait for the next state of a service, for subscribers that are tasks of this core
+//! instead of connections, such as typed gRPC streams.
 //!
-//! A call brings the revision that its caller knows, and is answered when there is a newer one. So
-//! a slow caller gets the latest state and no queue grows. The owner core is told of the interest
-//! as for subscriptions ([`crate::home::push::services`]); both share it. Between two calls of
-//! the same caller a service is kept for `IDLE_MS`.
+//! A call carries the caller's last revision, and completes when there is a newer one. So a slow
+//! caller gets the latest state and no queue grows. The interest is registered with the owner core
+//! as for subscriptions ([`crate::home::push::services`]); both share it. Between two calls of the
+//! same caller a service is kept for `IDLE_MS`.
 
 pub mod follow;
 
@@ -24,7 +24,7 @@ const IDLE_MS: u64 = 10_000;
 #[derive(Debug)]
 struct Followed {
     key: ServiceKey,
-    /// Latest known state; `None` until the owner's first answer.
+    /// The latest state; `None` until the owner's first reply.
     view: Option<Arc<View>>,
     /// Tickets, and the revisions that their callers know.
     waiting: Vec<(u32, u64)>,
@@ -51,7 +51,7 @@ impl Followers {
         }
     }
 
-    /// The number of a service that is followed.
+    /// The number of a watched service.
     fn find(&self, key: &ServiceKey) -> Option<u32> {
         self.by_key.find(key, |at| self.services[at].key == *key)
     }
@@ -61,7 +61,7 @@ impl Followers {
         self.find(key).is_some()
     }
 
-    /// A caller has gone.
+    /// Removes a waiting call. Returns the number of its service.
     fn leave(&mut self, ticket: u32) -> Option<u32> {
         let index = self.by_ticket.remove(&ticket)?;
         self.services[index].waiting.retain(|(waiting, _)| *waiting != ticket);

@@ -1,7 +1,7 @@
 //! Registers and removes the listeners of connections, within the limits.
 //!
 //! A listen request reads the tables, compares and registers the listener in one turn, and cores
-//! are notified of changes after the tables were swapped. So a client that was answered with the
+//! are notified of changes after the tables were swapped. So a client whose response reflects the
 //! old content is registered before the notification arrives. No other core is involved.
 
 use crate::config::md5::Md5;
@@ -79,8 +79,8 @@ impl Subscriptions<Configs> {
         links.is_some_and(|links| links.listeners.count > 0)
     }
 
-    /// A connection was given this content. Operators see it at once: some SDKs say what they have
-    /// only when they listen again, minutes later.
+    /// Records that a connection received this content, so that operators see it immediately: some
+    /// SDKs report their MD5 only when they listen again, minutes later.
     pub(crate) fn has_read(&mut self, conn: ConnKey, key: &ConfigKey, md5: Option<Md5>) {
         // A query need not replace the copy that an unverified listener has reported.
         if let Some(index) = self.find(conn.slot, key)

@@ -1,7 +1,7 @@
 //! What differs between pushes of services and notifications of config changes.
 //!
-//! Both are told in the same way: [`fan_out`](crate::home::push::fan_out) decides when a subscriber
-//! is sent what, [`ack`](crate::home::push::ack) handles what comes back.
+//! Both are delivered in the same way: [`fan_out`](crate::home::push::fan_out) decides what is sent
+//! to a subscriber and when, [`ack`](crate::home::push::ack) handles the responses.
 
 use crate::auth::resource::Resource;
 use crate::counts::{Counters, Deliveries};
@@ -48,11 +48,11 @@ impl Payload for Configs {
 
 /// A module that clients subscribe to: naming or config.
 pub trait PushModule: FuzzyModule + Payload + Sized {
-    /// What a subscription knows of its client.
+    /// The per-client state of a subscription.
     type Client;
     /// The interned filters of all subscriptions, if the module has any.
     type Filters;
-    /// What this core knows of a topic.
+    /// The per-topic state on this core.
     type State: Default;
     /// Whether pushes contain the revision of their topic.
     const HAS_REVISIONS: bool;

@@ -30,10 +30,10 @@ use nacre_proto::quirks::Quirks;
 /// The n-th retry is sent n times this after the failure.
 const RETRY_STEP_MS: u32 = 2_000;
 
-/// What a listen request says about the client's copy, and how it takes notifications.
+/// The state of the client's copy, and of its notifications.
 #[derive(Debug, Clone, Copy)]
 pub struct Listener {
-    /// MD5 of the client's copy: what it sent, or has been given since.
+    /// MD5 of the client's copy: as it reported, or as it has received since.
     pub md5: Option<Md5>,
     /// The client sent no tenant, so notifications contain none.
     pub blank_tenant: bool,

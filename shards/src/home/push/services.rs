@@ -33,10 +33,10 @@ use std::sync::Arc;
 /// Number of a subscription's interned filter.
 pub type FilterNumber = u32;
 
-/// What this core knows of a service.
+/// The state of a service on this core.
 #[derive(Debug)]
 pub struct ServiceState {
-    /// Latest known state; `None` until the owner's first answer.
+    /// The latest state; `None` until the owner's first reply.
     pub view: Option<Arc<View>>,
     pub bodies: BodyCache,
     /// Tick of the timer entry that ends its push delay.

@@ -107,7 +107,7 @@ impl Subscriptions<Services> {
         }
     }
 
-    /// Handles the owner's answer to a subscribe request. The client's answer is written before
+    /// Handles the owner's reply to a subscribe request. The client's response is written before
     /// anything is pushed.
     pub(crate) fn subscribed(
         &mut self,
@@ -130,7 +130,8 @@ impl Subscriptions<Services> {
         let Some(index) = self.find(waiter.conn.slot, key) else { return };
         let subscription = &mut self.records[index];
         if subscription.stage == Stage::Asked && subscription.deadline != waiter.stream {
-            // The client has unsubscribed and subscribed again since: the answer to that follows.
+            // The client has unsubscribed and subscribed again since; the reply to that request
+            // follows.
             return;
         }
         let filter = self.filters.take(filter);
@@ -139,7 +140,7 @@ impl Subscriptions<Services> {
         self.note(cx, index, TraceEvent::Answered, turn.now.unix_ms);
         let subscription = &mut self.records[index];
         if subscription.number == 0 {
-            // The first push must be sent, even if a query was answered in between.
+            // The first push must be sent, even if a query response was sent in between.
             subscription.owed = true;
             if subscription.stage != Stage::Delayed {
                 self.repeat_answer(cx, index, service, turn);
@@ -149,7 +150,7 @@ impl Subscriptions<Services> {
         match subscription.stage {
             // Java's redo task can subscribe again while the first response is still unprocessed.
             Stage::Delayed if quirks.caches_stale_responses => {}
-            // The answer contains what the retry would have sent.
+            // The response contains what the retry would have sent.
             Stage::Delayed | Stage::Idle => {
                 subscription.stage = Stage::Idle;
                 subscription.owed = false;
@@ -164,17 +165,17 @@ impl Subscriptions<Services> {
         }
     }
 
-    /// Schedules the first push of a new subscription. It repeats the answer, so it is delayed. A
+    /// Schedules the first push of a new subscription. It repeats the response, so it is delayed. A
     /// change is sent earlier.
     fn repeat_answer(&mut self, cx: &mut Context, index: u32, service: u32, turn: &Turn<'_>) {
         let delay_ms = self.push_delay_ms(cx, service, turn.lived_ms).unwrap_or(REPEAT_ANSWER_MS);
         self.delay(cx, index, delay_ms, turn.lived_ms);
     }
 
-    /// A subscribed connection received this revision as the answer of a query. Older revisions are
-    /// not pushed to it any more. The push of this revision itself is kept: it follows when the
-    /// owner's `Changed` arrives, because the query's filter may have shown less than the
-    /// subscription's.
+    /// Records that a subscribed connection received this revision in a query response. Older
+    /// revisions are not pushed to it any more. The push of this revision itself is kept: it
+    /// follows when the owner's `Changed` arrives, because the query's filter may be narrower than
+    /// the subscription's.
     pub(crate) fn has_seen(
         &mut self,
         cx: &mut Context,

@@ -15,7 +15,7 @@ use std::collections::VecDeque;
 /// What a subscription waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
-    /// The answer to the client's request; nothing is pushed before.
+    /// The response to the client's request; nothing is pushed before.
     Asked,
     /// The next change.
     Idle,
@@ -29,7 +29,7 @@ pub enum Stage {
 
 /// One connection's subscription to one topic.
 pub struct Subscription<M: PushModule> {
-    /// Revision of the latest state that the client was told of, by answer or push.
+    /// The latest revision sent to the client, in a response or a push.
     pub revision: u64,
     /// Slot of the connection.
     pub conn: u32,
@@ -44,7 +44,7 @@ pub struct Subscription<M: PushModule> {
     pub number: u32,
     /// Tick of its valid entry in the timer wheel.
     pub timer: Tick,
-    /// When `stage` times out; wraps. While it is [`Stage::Asked`]: the stream of the request.
+    /// When `stage` times out; wraps. While it is [`Stage::Requested`]: the stream of the request.
     pub deadline: u32,
     pub client: M::Client,
     pub stage: Stage,
@@ -94,7 +94,7 @@ pub struct SubscribedTopic<M: PushModule> {
     pub revision: u64,
     pub subscribers: Vec<u32>,
     pub fan: FanOut,
-    /// Subscribers below this index were not looked at in this round.
+    /// Subscribers below this index have not been visited in this round.
     pub cursor: u32,
     /// The size of its payload if the window paces it, otherwise 0.
     pub paced_bytes: u32,
@@ -215,7 +215,7 @@ impl<M: PushModule> Subscriptions<M> {
         topic
     }
 
-    /// Adds a subscription whose request is not answered yet, at the head of its connection's list.
+    /// Adds a subscription whose request has no response yet, at the head of its connection's list.
     /// Returns its number.
     pub fn add(&mut self, slot: u32, list: &mut List, key: &M::Name, client: M::Client) -> u32 {
         self.ledger.add(M::namespace(key), Amount::watches(1));
@@ -247,8 +247,8 @@ impl<M: PushModule> Subscriptions<M> {
         index
     }
 
-    /// Removes a subscription from the list of its connection. Returns what it knew of its client,
-    /// and the topic's key if this was its last subscriber.
+    /// Removes a subscription from the list of its connection. Returns its client state, and the
+    /// topic's key if this was its last subscriber.
     pub fn remove(&mut self, index: u32, list: &mut List) -> (M::Client, Option<M::Name>) {
         let gone = self.records.remove(index).expect("its holder knows it exists");
         self.pairs.remove(&gone.pair(), index);
@@ -281,7 +281,7 @@ impl<M: PushModule> Subscriptions<M> {
         self.topic_of(index).paced_bytes > 0
     }
 
-    /// Queues a subscription to be looked at.
+    /// Queues a subscription to be checked for a due push.
     pub fn look_at(&mut self, index: u32) {
         let subscription = &mut self.records[index];
         if subscription.flags & QUEUED == 0 {

@@ -9,17 +9,17 @@
 
 use crate::limits::{TRACE_RING_EVENTS, TRACE_RINGS};
 
-/// The kind of an event: what happened to a push or an answer.
+/// The kind of an event: what happened to a push or a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum TraceEvent {
-    /// A subscribe request was answered with this revision.
+    /// The response to a subscribe request carried this revision.
     Answered,
     /// A push was sent.
     Sent,
     /// The client acknowledged the push.
     Acknowledged,
-    /// The client answered with an error.
+    /// The client responded with an error.
     Refused,
     /// No acknowledgement arrived in time.
     Unanswered,

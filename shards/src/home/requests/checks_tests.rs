@@ -427,7 +427,7 @@ mod anything {
             }
         }
 
-        /// The same for requests that store nothing.
+        /// Requests that store nothing do not panic either.
         #[test]
         fn names_of_any_kind_do_not_panic(
             names in (text(), text(), text()), clusters in text(), pattern in text(),

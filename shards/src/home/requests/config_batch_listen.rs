@@ -90,8 +90,8 @@ pub fn permissions<'r>(
     contexts.iter().map(|context| (Action::Read, resource(context))).chain(only)
 }
 
-/// Removes the contexts of a batch listen for which `may` returns false. Returns false if there
-/// were some and none is left. Other requests are not changed.
+/// Removes the contexts of a batch listen for which `is_allowed` returns false. Returns false if
+/// there were some and none is left. Other requests are not changed.
 pub fn retain(request: &mut Request<'_>, mut may: impl FnMut(&Resource<'_>) -> bool) -> bool {
     let Request::ConfigBatchListen(request) = request else { return true };
     let Some(contexts) = request.contexts.as_mut().filter(|contexts| !contexts.is_empty()) else {

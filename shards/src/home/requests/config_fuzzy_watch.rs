@@ -1,4 +1,4 @@
-//! `ConfigFuzzyWatchRequest`: watches the names of configs that match a pattern, or ends that.
+//! `ConfigFuzzyWatchRequest`: starts or cancels a watch of the config names that match a pattern.
 
 use super::{Outcome, UnaryCall, UnaryRequest};
 use crate::auth::request::{text, watched};

@@ -1,4 +1,4 @@
-//! `ConfigQueryRequest`: answered from the tables, without a message to another core and without a
+//! `ConfigQueryRequest`: served from the tables, without a message to another core and without a
 //! copy of the content.
 
 use super::{Outcome, UnaryCall, UnaryRequest};

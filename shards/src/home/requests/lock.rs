@@ -99,8 +99,8 @@ impl HomeState {
 }
 
 impl Connections {
-    /// Tells the lock service, once, that a connection has ended. Without `release` its locks stay
-    /// until their leases end.
+    /// Notifies the lock service, once, that a connection has ended. Without `release` its locks
+    /// stay until their leases end.
     pub(crate) fn end_lock_session(
         &mut self,
         env: &mut Env,

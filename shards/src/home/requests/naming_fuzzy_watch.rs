@@ -1,4 +1,4 @@
-//! `NamingFuzzyWatchRequest`: watches the names of services that match a pattern, or ends that.
+//! `NamingFuzzyWatchRequest`: starts or cancels a watch of the service names that match a pattern.
 
 use super::{Outcome, UnaryCall, UnaryRequest};
 use crate::auth::request::{text, watched};
@@ -49,7 +49,7 @@ impl UnaryRequest for FuzzyWatchRequest<'_> {
     }
 }
 
-/// Nacos does not check it; we limit what is stored.
+/// Nacos does not validate this request; the limits here bound what is stored.
 pub(super) fn check(request: &FuzzyWatchRequest<'_>, rules: &Rules) -> Result<FuzzyOp, Refusal> {
     let text = request.group_key_pattern.as_deref().unwrap_or("");
     if text.len() > FUZZY_PATTERN_BYTES_MAX {

@@ -32,7 +32,7 @@ impl UnaryRequest for ServiceListRequest<'_> {
     }
 }
 
-/// A question for the directory core.
+/// Validates the request, and builds the call for the directory core.
 pub fn check(request: &ServiceListRequest<'_>, rules: &Rules) -> Result<CheckedCall, Refusal> {
     let name = Name::of(&request.namespace, &request.group_name, &request.service_name);
     check_params(&name.params(), rules)?;
@@ -45,7 +45,7 @@ pub fn check(request: &ServiceListRequest<'_>, rules: &Rules) -> Result<CheckedC
     })
 }
 
-/// The response to it.
+/// Encodes the result of that call.
 pub fn response(answer: Answer) -> Body {
     match answer {
         Answer::Found { count, services } => {

@@ -1,4 +1,5 @@
-//! `SubscribeServiceRequest`: subscribes to a service or ends that, and answers with its instances.
+//! `SubscribeServiceRequest`: subscribes to or unsubscribes from a service, and returns its
+//! instances.
 
 use super::{Outcome, UnaryCall, UnaryRequest};
 use crate::auth::request::naming;
@@ -35,8 +36,8 @@ impl UnaryRequest for SubscribeServiceRequest<'_> {
             home.cx.env.lanes.send(owner, CoreRequest::Subscribe { waiter, service, filter }, turn);
             return Ok(None);
         }
-        // Room for the query was checked before anything changes. If this ends the interest of the
-        // whole core, the second request uses the reserved part of the lane.
+        // Capacity for the query was checked before anything changes. If this ends the interest of
+        // the whole core, the second request uses the reserved part of the queue.
         home.subscriptions.unfollow(&mut home.cx, waiter.conn, &service, &home.followers, turn);
         let (filter, purpose) = (Box::new(filter), QueryPurpose::Unsubscribe);
         home.cx.env.lanes.send(

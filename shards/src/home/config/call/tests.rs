@@ -158,7 +158,7 @@ fn a_listen_says_what_is_not_as_the_client_has_it() {
     centre.publish("a", "1");
     let changed = |answer: Value| answer["changedConfigs"].clone();
     assert_eq!(changed(centre.listen(conn, "a", r#""""#, ONE)), json!([]));
-    // The answer repeats the tenant as the client sent it.
+    // The response repeats the tenant as the client sent it.
     for (tenant, expected) in [
         (r#""""#, json!([{"group": "g", "dataId": "a", "tenant": ""}])),
         (r#""public""#, json!([{"group": "g", "dataId": "a", "tenant": "public"}])),

@@ -1,4 +1,4 @@
-//! Sends the queries, and collects the answers.
+//! Sends the queries, and collects the responses.
 
 use crate::home::config::client_metrics::{ClientQueries, PendingQuery};
 use crate::home::conns::connection::{Connection, Stage};
@@ -20,8 +20,8 @@ use crate::wheel::Timer;
 use bytes::Bytes;
 
 impl ClientQueries {
-    /// Queries the config clients at an address. The result is sent as `Opened` when all have
-    /// answered or the time is over. Scans all connections, some 20 ns each.
+    /// Queries the config clients at an address. The result is sent as `ApiReply` when all have
+    /// responded, or on timeout. Scans all connections, about 20 ns each.
     pub(crate) fn query_clients(
         &mut self,
         cx: &mut Context,
@@ -66,7 +66,7 @@ impl ClientQueries {
         cx.env.wheel.insert(until_ms, Timer::ClientQueries);
     }
 
-    /// Only config clients know this request. Congested connections are skipped.
+    /// Only config clients support this request. Congested connections are skipped.
     fn is_asked(&self, cx: &Context, connection: &Connection, query: &ClientQuery) -> bool {
         connection.stage == Stage::Registered
             && !connection.congested
@@ -74,7 +74,7 @@ impl ClientQueries {
             && *connection.client_ip_text() == *query.client_ip
     }
 
-    /// A client's answer. Dropped if it is too long, or if no query waits for it.
+    /// Handles a client's response. Dropped if it is too long, or if no query waits for it.
     pub(crate) fn metrics_told(
         &mut self,
         cx: &mut Context,

@@ -84,7 +84,7 @@ fn who_says_nothing_in_time_is_left_out() {
     assert_eq!(bench.pass(CLIENT_QUERY_MS - 50), []);
     assert_eq!(answered(&bench.pass(100)), [b"second"]);
     assert_eq!(told(&mut bench, asked[0], "late"), []);
-    // Without clients at the address the answer is immediate.
+    // Without clients at the address the reply is immediate.
     assert!(answered(&query_clients(&mut bench, "192.0.2.3", None)).is_empty());
 }
 

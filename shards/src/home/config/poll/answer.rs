@@ -1,4 +1,4 @@
-//! Compares long polls with the tables, and answers them.
+//! Compares long polls with the tables, and completes them.
 
 use crate::config::gray::Labels;
 use crate::config::md5::Md5;
@@ -18,7 +18,7 @@ use crate::validate::read::serving;
 use crate::wheel::{Tick, Timer, Wheel};
 
 impl ConfigListeners {
-    /// Answers a poll immediately if a config has changed, else holds it.
+    /// Completes a poll immediately if a config has changed, else holds it.
     pub(crate) fn poll(
         &mut self,
         cx: &mut Context,
@@ -156,7 +156,7 @@ impl Polls {
         }
     }
 
-    /// Answers polls whose configs changed, at most [`POLLS_PER_TURN_MAX`].
+    /// Completes polls whose configs changed, at most [`POLLS_PER_TURN_MAX`].
     pub(crate) fn answer_changed(&mut self, tables: &Tables, turn: &mut Turn<'_>) {
         let (mut left, mut visits) = (POLLS_PER_TURN_MAX, VISITS_PER_TURN_MAX);
         while left > 0
@@ -184,7 +184,7 @@ impl Polls {
         }
     }
 
-    /// The node stops: answers all polls without changes, so that clients poll another server.
+    /// On shutdown, completes all polls without changes, so that clients poll another server.
     pub(crate) fn answer_all(&mut self, tables: &Tables, turn: &mut Turn<'_>) {
         let all: Vec<u32> = self.held.iter().map(|(poll, _)| poll).collect();
         for poll in all {

@@ -59,7 +59,7 @@ pub struct Receipts {
     /// The sequence number of each config's latest change.
     latest: HashMap<ConfigKey, usize, RandomState>,
     tallies: usize,
-    /// Tallies that a limit removed before they expired.
+    /// Entries that a limit evicted before they expired.
     pub evicted: u64,
 }
 
@@ -108,14 +108,14 @@ impl Receipts {
         }
     }
 
-    /// The oldest go first: without a later return, a notification would look unconfirmed.
+    /// Evicts the oldest first: without the later poll, a notification would look unconfirmed.
     fn enforce_limits(&mut self) {
         while self.changes.len() > POLL_RECEIPT_CHANGES_MAX || self.tallies > POLL_RECEIPTS_MAX {
             self.evicted += self.remove_oldest() as u64;
         }
     }
 
-    /// Returns the number of its tallies.
+    /// Returns the number of its entries.
     fn remove_oldest(&mut self) -> usize {
         let Some(oldest) = self.changes.pop_front() else { return 0 };
         if self.latest.get(&oldest.key) == Some(&self.first) {
@@ -156,7 +156,7 @@ impl Receipts {
     }
 
     /// The counts of a config. `held` are its held polls, which may have arrived before this core
-    /// learned of the change, or may not have been answered yet.
+    /// learned of the change, or may not have completed yet.
     pub(super) fn read<'a>(
         &self,
         tables: &Tables,

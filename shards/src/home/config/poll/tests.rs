@@ -38,7 +38,7 @@ fn poll(centre: &mut ConfigFixture, ticket: u32, poll: Poll) -> Vec<(u32, Vec<St
     told(&send(centre, ticket, ConfigCall::Poll(Box::new(poll))))
 }
 
-/// Answered tickets, each with the dataIds in its answer.
+/// Completed tickets, each with the dataIds in its response.
 fn told(effects: &[Effect]) -> Vec<(u32, Vec<String>)> {
     let of = |effect: &Effect| match effect {
         Effect::Answer { ticket, answer: Answer::Changed(changed) } => {

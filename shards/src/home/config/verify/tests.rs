@@ -163,7 +163,7 @@ fn notifications_are_withheld_until_the_quorum_returns() {
     node.publish("starts", "x");
     listen(&mut node, conn, &[("a", "v0"), ("new", "x"), ("starts", "")]);
     assert_eq!(changed(&pass(&mut node, WAIT_MS)), ["starts"]);
-    // Neither a query nor another listen request makes a copy known.
+    // Neither a query nor another listen request verifies a copy.
     node.answer(conn, Kind::ConfigQuery, r#"{"dataId":"a","group":"g"}"#);
     assert_eq!(changed(&listen(&mut node, conn, &[("new", "x"), ("deleted", "x")])), NONE);
     assert_eq!(node.bench.home.cx.env.counters.configs.withheld, 4);

@@ -1,4 +1,4 @@
-//! Starts, continues and answers scans.
+//! Starts, continues and completes scans.
 
 use crate::auth::Kind;
 use crate::auth::resource::of_config;
@@ -132,9 +132,9 @@ impl Scans {
         }
     }
 
-    /// Ends unfinished scans for a pattern that is cancelled or watched again. They are answered
-    /// first, or the client would take a late answer for a new watch. Returns true if one of them
-    /// was an initial watch.
+    /// Ends unfinished scans for a pattern that is cancelled or watched again. Their responses are
+    /// sent first, or the client would mistake a late one for that of the new watch. Returns true
+    /// if one of them was an initial watch.
     fn end_scans(
         &mut self,
         cx: &mut Context,
@@ -206,8 +206,8 @@ impl Scans {
             }
         }
         cx.conns.answer(waiter, body, turn);
-        // A client that restarts its synchronisation forgets what it received before the answer, so
-        // pending changes are sent again.
+        // A client that restarts its synchronisation discards what it received before the response,
+        // so pending changes are sent again.
         let tables = cx.env.config_tables.clone();
         let truth = |key: &ConfigKey| {
             let change = if exists(&tables, key) { NameChange::Added } else { NameChange::Deleted };
@@ -263,7 +263,7 @@ impl FuzzyWatches<Configs> {
     }
 }
 
-/// The names that a client says it knows, as far as the pattern matches them.
+/// The names that a client reports as known, and that match the pattern.
 fn known(watch: &Watch, pattern: &Pattern) -> BTreeSet<ConfigKey> {
     let keys = watch.known.iter().filter_map(|text| parse_group_key(text));
     keys.filter(|key| pattern.matches(key)).collect()

@@ -145,8 +145,8 @@ fn a_cancelled_watch_is_told_nothing_more() {
     let cancel = r#"{"groupKeyPattern":"public>>g>>*","watchType":"CANCEL_WATCH"}"#;
     assert_eq!(centre.answer(conn, Kind::ConfigFuzzyWatch, cancel)["resultCode"], 200);
     assert_eq!(pushes(&centre.publish("w1", "1")), []);
-    // Cancelled before it was answered: both requests are answered in order, and nothing else is
-    // sent.
+    // Cancelled before its response: both requests get their responses in order, and nothing else
+    // is sent.
     let sent = centre.call(conn, Kind::ConfigFuzzyWatch, &watch("public>>g>>*", "", true));
     assert_eq!(sent, []);
     let answers = centre.call(conn, Kind::ConfigFuzzyWatch, cancel);

@@ -1,4 +1,4 @@
-//! Answers calls that wait for a state, and tells the owner core of the interest.
+//! Completes calls that wait for a state, and registers the interest with the owner core.
 
 use crate::home::context::Context;
 use crate::home::fuzzy::Services;
@@ -15,7 +15,7 @@ use crate::wheel::{NO_TICK, Tick, Timer, Wheel};
 use std::sync::Arc;
 
 impl Followers {
-    /// Answers with the state of a service as soon as it is newer than `after`.
+    /// Replies with the state of a service as soon as it is newer than `after`.
     pub(crate) fn follow_next(
         &mut self,
         cx: &mut Context,
@@ -61,7 +61,7 @@ impl Followers {
         Ok(index)
     }
 
-    /// The time of a service without callers is over, unless one has come.
+    /// The idle timeout of a service has expired: removes it unless a call waits for it.
     pub(crate) fn follower_due(
         &mut self,
         cx: &mut Context,
@@ -88,14 +88,14 @@ impl Followers {
 }
 
 impl Followers {
-    /// A waiting caller has gone.
+    /// Cancels a waiting call.
     pub(crate) fn unfollow(&mut self, ticket: u32, wheel: &mut Wheel, turn: &Turn<'_>) {
         if let Some(index) = self.leave(ticket) {
             self.arm_idle(index, wheel, turn);
         }
     }
 
-    /// The owner core sent a state: answers the calls that wait for it.
+    /// Handles a state from the owner core: completes the calls that wait for it.
     pub(crate) fn notify(
         &mut self,
         key: &ServiceKey,

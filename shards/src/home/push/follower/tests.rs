@@ -29,7 +29,7 @@ fn first_state(bench: &mut Fixture, revision: u64) -> Vec<Effect> {
     bench.tell(CoreReply::Subscribed { waiter, service, filter, view })
 }
 
-/// Ticket and revision of each answer.
+/// Ticket and revision of each reply.
 fn answers(effects: &[Effect]) -> Vec<(u32, u64)> {
     let of = |effect: &Effect| match effect {
         Effect::Answer { ticket, answer: Answer::View(view) } => Some((*ticket, view.revision)),

@@ -108,7 +108,7 @@ fn unsubscribing_before_the_answer_counts() {
     reply(&bench.subscribed(conn, &service(0), 1));
     assert!(bench.home.subscriptions.records().is_empty());
 
-    // Subscribes again: the first answer activates the subscription, the second contains no newer
+    // Subscribes again: the first reply activates the subscription, the second contains no newer
     // state.
     bench.subscribe(conn, &service(0), true);
     bench.subscribe(conn, &service(0), false);
@@ -118,8 +118,8 @@ fn unsubscribing_before_the_answer_counts() {
     assert_eq!(pushes(&bench.pass(2_000)).len(), 1);
 }
 
-/// Otherwise the push that repeats the first answer would be for a subscription that has ended, and
-/// none would follow the second.
+/// Otherwise the push that repeats the first response would be for a subscription that has ended,
+/// and none would follow the second.
 #[test]
 fn an_answer_belongs_to_the_subscription_that_asked_for_it() {
     let mut bench = Fixture::new(Settings::default());
@@ -198,8 +198,8 @@ fn a_query_answer_outdates_older_pushes_but_not_its_own() {
     assert_eq!(pushes(&bench.drain())[0].2, 4);
 }
 
-/// The query makes the pending first push unnecessary, and the second subscription's answer
-/// contains the change. The push that repeats this answer must still be sent.
+/// The query makes the pending first push unnecessary, and the second subscription's response
+/// contains the change. The push that repeats this response must still be sent.
 #[test]
 fn a_query_between_two_subscriptions_does_not_cost_the_first_push() {
     let mut bench = Fixture::new(Settings::default());
