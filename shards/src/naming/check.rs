@@ -1,7 +1,7 @@
 //! Nacos' parameter check (`grpc-protocol.md` 9.3), with exactly its error texts.
 //!
 //! Blank values are skipped. Lengths count UTF-16 units. Within one set the order is namespace,
-//! dataId, service, group, cluster, ip, port, metadata; the first failure is the answer.
+//! dataId, service, group, cluster, ip, port, metadata; the first failure is returned.
 
 use crate::naming::host::Beats;
 use nacre_proto::text::{Pairs, Text};
@@ -145,7 +145,7 @@ fn is_plain(text: &str) -> bool {
 }
 
 /// The first character is neither `@` nor a line end; no further one is Chinese, white space or a
-/// line end; and no `@@` starts after the first. So `group@@service` is refused.
+/// line end; and no `@@` starts after the first. So `group@@service` is rejected.
 fn is_service(text: &str) -> bool {
     if !text.is_empty() && is_plain(text) {
         return true;

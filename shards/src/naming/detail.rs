@@ -24,7 +24,7 @@ pub struct ServiceDetail {
     pub disabled: usize,
     /// Instances that are both healthy and enabled.
     pub available: usize,
-    /// The instances, if they were asked for.
+    /// The instances, if they were requested.
     pub hosts: Vec<Host>,
 }
 
@@ -63,7 +63,7 @@ impl ServiceDetail {
         }
     }
 
-    /// Whether so few instances are healthy that clients are told that all are (`naming.md` 5.2).
+    /// Whether so few instances are healthy that all are reported as healthy (`naming.md` 5.2).
     pub fn is_protected(&self) -> bool {
         let threshold = self.settings.as_ref().map(|settings| settings.protect_threshold.max(0.0));
         let is_low = |threshold| self.healthy as f32 / self.instances as f32 <= threshold;

@@ -89,7 +89,7 @@ pub struct Host {
     usual: bool,
     /// False: a persistent instance, stored in the Raft log.
     ephemeral: bool,
-    /// Whether it asks for health checks over gRPC.
+    /// Whether it opts in to health checks over gRPC.
     asks: CheckOptIn,
     id: IdForm,
 }
@@ -258,7 +258,7 @@ impl Host {
         self.port
     }
 
-    /// Bytes of its texts.
+    /// Bytes of its strings.
     pub fn text_bytes(&self) -> usize {
         self.text.len()
     }

@@ -1,8 +1,9 @@
-//! Services by the labels that stand for them in DNS.
+//! An index of services by their DNS labels.
 //!
-//! DNS knows no case, and host names have letters, digits and hyphens only. So the label of a name
-//! is the name in lower case, with a hyphen for each other byte, cut after [`LABEL_BYTES_MAX`].
-//! Several names may have the same label: who asks is told all of them, up to [`ALIKE_MAX`].
+//! DNS is case-insensitive, and host names have letters, digits and hyphens only. So the label of a
+//! name is the name in lower case, with a hyphen for each other byte, truncated to
+//! [`LABEL_BYTES_MAX`]. Several names may have the same label: a lookup returns all of them, up to
+//! [`MATCHES_MAX`].
 
 use crate::containers::index::Index;
 use crate::containers::slab::Slab;
@@ -14,10 +15,10 @@ use std::hash::{Hash, Hasher};
 /// The longest label of DNS.
 pub const LABEL_BYTES_MAX: usize = 63;
 
-/// Names told for one label: two are enough to see that it stands for none.
+/// Names returned for one label: two are enough to detect that it is ambiguous.
 pub const ALIKE_MAX: usize = 2;
 
-/// The byte that stands in a label for this one of a name.
+/// Maps a byte of a name to its byte in the label.
 pub const fn label_byte(byte: u8) -> u8 {
     if byte.is_ascii_alphanumeric() { byte.to_ascii_lowercase() } else { b'-' }
 }
@@ -48,7 +49,7 @@ fn parts(key: &ServiceKey) -> Labelled<'_> {
     Labelled([key.namespace(), key.group(), key.service()])
 }
 
-/// All names of a directory core, found by their labels. A group is there as a service without a
+/// All names of a directory core, indexed by their labels. A group is stored as a service without a
 /// name, a namespace as a group without one.
 #[derive(Debug)]
 pub struct Labels {
@@ -61,7 +62,7 @@ impl Labels {
         Self { keys: Slab::default(), by_label: Index::new(hasher) }
     }
 
-    /// Adds a name that is not there.
+    /// Adds a name, which must be new.
     pub fn insert(&mut self, key: ServiceKey) {
         let at = self.keys.insert(key);
         self.by_label.insert(&parts(&self.keys[at]), at);
@@ -75,7 +76,7 @@ impl Labels {
         }
     }
 
-    /// The names in this namespace that have these labels; at most [`ALIKE_MAX`].
+    /// The names in this namespace that have these labels; at most [`MATCHES_MAX`].
     pub fn alike(&self, namespace: &str, group: &str, service: &str) -> Vec<ServiceKey> {
         let found = RefCell::new(Vec::new());
         let has_it = |at| {

@@ -51,7 +51,7 @@ struct BlockText {
     names: Box<[NameEnd]>,
 }
 
-/// The place of one name in the text, and what it has in common with the name before it.
+/// The position of one name in the text, and what it has in common with the previous name.
 #[derive(Debug, Clone, Copy)]
 struct NameEnd {
     /// Where the name ends.

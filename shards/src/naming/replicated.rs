@@ -133,7 +133,7 @@ pub enum Checker {
     Http { path: Box<str>, headers: Box<str>, expected_code: i64 },
     /// No check; the health is set through the API.
     None,
-    /// Healthy if it carries out a command for MySQL.
+    /// Healthy if it executes a MySQL command.
     Mysql { user: Box<str>, password: Box<str>, command: Box<str> },
 }
 
@@ -197,7 +197,7 @@ pub struct Checked {
     /// The port to connect to.
     pub check_port: i32,
     pub checker: Checker,
-    /// The gRPC service to ask for, if the instance wants that instead of a TCP connection.
+    /// The gRPC service to check, if the instance requests that instead of a TCP connection.
     pub grpc_service: Option<Arc<str>>,
     pub healthy: bool,
     /// To be returned with a health change. One that refers to an older registration is ignored.

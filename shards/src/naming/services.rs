@@ -41,13 +41,13 @@ pub struct ServiceSettings {
 #[derive(Debug, Default)]
 pub struct PollerNumbers(pub Vec<u32>);
 
-/// The replicated state of a service, and the owner core's notes on it. Boxed in [`Service`],
-/// because nearly every service has ephemeral instances only.
+/// The replicated state of a service, and the owner core's bookkeeping for it. Boxed in
+/// [`Service`], because nearly every service has ephemeral instances only.
 #[derive(Debug, Default)]
 pub struct Logged {
     pub entry: Option<Arc<Entry>>,
     /// A persistent registration is waiting for the Raft log: until this time, by the tick clock,
-    /// clients' registrations are refused. 0: none is waiting.
+    /// clients' registrations are rejected. 0: none is waiting.
     pub claimed_until_ms: u64,
     /// Overrides of instances that are not registered, and since when, by the tick clock.
     pub expired_overrides: Vec<(Arc<Override>, u64)>,
@@ -262,8 +262,8 @@ impl Service {
         self.counts.set(None);
     }
 
-    /// Whether it can be removed: nobody publishes or subscribes, and no state or report must be
-    /// kept.
+    /// Whether it can be removed: it has no publishers or subscribers, and no state or report must
+    /// be kept.
     pub fn is_idle(&self) -> bool {
         let logged = self.logged.as_ref().is_some_and(|logged| !logged.is_idle());
         let known = self.listed || self.name_queued || logged;
@@ -353,7 +353,7 @@ impl Services {
         slot.service.as_deref_mut().filter(|_| slot.generation == id.generation)
     }
 
-    /// The same, read-only.
+    /// Like [`Services::get`], but read-only.
     pub fn look(&self, id: ServiceId) -> Option<&Service> {
         let slot = self.slots.get(id.slot as usize)?;
         slot.service.as_deref().filter(|_| slot.generation == id.generation)

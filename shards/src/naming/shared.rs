@@ -1,8 +1,8 @@
 //! The replicated state of services, which every core reads without sending a message.
 //!
 //! As with configs, there is one immutable table per slot, and only the Raft core writes. At each
-//! message, an owner core compares one version number with the last it saw, and takes over what
-//! changed since. So when a client's write has been answered, the owner core knows it, whichever
+//! message, an owner core compares one version number with the last it saw, and loads what changed
+//! since. So once a client has the response to its write, the owner core sees that write, whichever
 //! message arrives there first.
 
 use crate::key::{SLOTS, ServiceKey};

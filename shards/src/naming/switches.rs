@@ -1,9 +1,9 @@
 //! Switches: settings that an operator changes while the cluster runs (`ops.md` 8, `naming.md` 13).
 //!
 //! Values are stored as they were given, entry by entry, so a new default in a later version takes
-//! effect wherever no value was set. [`Shared`] is read by every core without sending a message. A
-//! value set "for this node only" overrides the replicated one until the node stops or the entry is
-//! set for all nodes.
+//! effect wherever no value was set. [`SharedSwitches`] is read by every core without sending a
+//! message. A value set "for this node only" overrides the replicated one until the node stops or
+//! the entry is set for all nodes.
 
 use arc_swap::{ArcSwap, Guard};
 use nacre_proto::health::HealthParams;
@@ -43,7 +43,7 @@ pub type Limited = Box<[(Box<str>, u16)]>;
 #[derive(Debug, Clone, PartialEq)]
 pub struct Switches {
     pub distro_threshold: f32,
-    /// The heartbeat interval that clients are told, ms, unless their metadata sets one.
+    /// The heartbeat interval that is sent to clients, ms, unless their metadata sets one.
     pub client_beat_interval_ms: i64,
     /// In the order of [`PUSH_CLIENTS`].
     pub push_versions: [Box<str>; PUSH_CLIENTS.len()],
@@ -61,7 +61,7 @@ pub struct Switches {
     pub disable_add_ip: bool,
     pub send_beat_only: bool,
     pub enable_standalone: bool,
-    /// Prefixes of paths with their queries, and the status code they are answered with.
+    /// Prefixes of paths with their queries, and the status code that they return.
     pub limited_urls: Limited,
     pub http: Pace,
     pub tcp: Pace,
@@ -307,7 +307,7 @@ fn status(value: &str) -> Result<Option<&'static str>, SwitchError> {
 pub struct Sets(Vec<(Box<str>, Box<str>)>);
 
 impl Sets {
-    /// Sets an entry, replacing its previous value. A refused one changes nothing.
+    /// Sets an entry, replacing its previous value. A rejected one changes nothing.
     ///
     /// # Errors
     /// As [`Switches::set`].

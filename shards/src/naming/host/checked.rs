@@ -1,4 +1,4 @@
-//! Health checks that an instance asks for in its metadata, and what comes of them
+//! Health checks that an instance requests in its metadata, and their results
 //! (`instance-availability.md`, "gRPC health checks").
 
 use super::{Host, Publication};
@@ -15,30 +15,30 @@ const TLS: &str = "preserved.health.grpc.tls";
 /// because of a `ServiceDiscovery`.
 pub const KUBERNETES_MARKS: [&str; 2] = ["kubernetes.service", "kubernetes.discovery"];
 
-/// Whether an instance asks for gRPC checks. Kept apart from the metadata, since it is looked at
-/// with each registration.
+/// Whether an instance opts in to gRPC checks. Stored apart from the metadata, since every
+/// registration reads it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum CheckOptIn {
     No,
     Yes,
-    /// It does, and has failed so often that it is not shown.
+    /// It has opted in, and has failed so often that it is not listed.
     Hidden,
 }
 
 impl CheckOptIn {
     pub fn of(metadata: &Pairs<'_>) -> Self {
-        // A check over TLS is not built, and one without it would only fail.
+        // Checks over TLS are not implemented, and a plaintext check would only fail.
         let is_meant = metadata.get(CHECK) == Some(GRPC) && metadata.get(TLS) != Some("true");
         if is_meant { CheckOptIn::Yes } else { CheckOptIn::No }
     }
 }
 
-/// What the checks of an instance have found.
+/// The result of an instance's checks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CheckStatus {
     Healthy,
     Unhealthy,
-    /// It is not shown, until it answers again.
+    /// It is not listed until it responds again.
     Hidden,
 }
 
@@ -51,7 +51,7 @@ impl Host {
         }
     }
 
-    /// Whether it asks for health checks over gRPC.
+    /// Whether it opts in to health checks over gRPC.
     pub fn asks_for_checks(&self) -> bool {
         self.asks != CheckOptIn::No
     }
@@ -61,7 +61,7 @@ impl Host {
         self.asks == CheckOptIn::Hidden
     }
 
-    /// The port and the gRPC service to ask for, if it asks for checks.
+    /// The port and the gRPC service to check, if it has opted in.
     pub fn grpc_check(&self) -> Option<(i32, Arc<str>)> {
         if !self.asks_for_checks() {
             return None;
@@ -82,12 +82,12 @@ impl Host {
 }
 
 impl Publication {
-    /// The instances that are shown.
+    /// The instances that are not hidden.
     pub fn shown(&self) -> impl Iterator<Item = &Host> {
         self.hosts().iter().filter(|host| !host.is_hidden())
     }
 
-    /// Sets what was found of the instance at this address, if it asks for checks. True if that
+    /// Sets the check status of the instance at this address, if it has opted in. True if that
     /// changed it.
     pub fn set_standing(&mut self, ip: &str, port: i32, standing: CheckStatus) -> bool {
         let hosts = self.hosts_mut().iter_mut();

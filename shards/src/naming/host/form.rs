@@ -48,7 +48,7 @@ impl Host {
         writer.text(self.metadata());
     }
 
-    /// Makes an instance that was read one that a client publishes.
+    /// Turns a decoded instance into an ephemeral one.
     pub fn published(mut self) -> Self {
         self.ephemeral = true;
         self.usual = self.weight() == 1.0
@@ -59,10 +59,10 @@ impl Host {
         self
     }
 
-    /// Reads what [`Host::write_form`] wrote, as a persistent instance.
+    /// Decodes the output of [`Host::encode`], as a persistent instance.
     ///
     /// # Errors
-    /// What is wrong with the bytes.
+    /// The bytes are truncated or malformed.
     pub fn read_form(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let flags = reader.u8()?;
         let ip = reader.text()?;

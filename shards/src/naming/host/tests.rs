@@ -27,7 +27,7 @@ fn plain() -> Instance<'static> {
     Instance { ip: Some("192.0.2.11".into()), port: 8080, ..Instance::default() }
 }
 
-/// java-nacos-client-3.1.1.jsonl, the first query answer, byte for byte.
+/// java-nacos-client-3.1.1.jsonl, the first query response, byte for byte.
 #[test]
 fn a_java_instance_looks_as_the_reference_shows_it() {
     let metadata = [("zone", "a"), ("version", "1")].into_iter().collect();
