@@ -4,8 +4,8 @@
 //! * Each request has exactly one response: [`OwnerState::handle`] returns it, so no path can
 //!   forget it.
 //! * Notifications are kept as state first: a dirty bit per (service, home core), a flag per name.
-//!   [`OwnerState::drain`] turns them into messages when there is room. The latest state wins, and
-//!   no change is lost.
+//!   [`OwnerState::drain`] turns them into messages when there is queue capacity. The latest state
+//!   wins, and no change is lost.
 //! * Nothing here is done per subscriber, and a list is encoded only when it is needed.
 //!
 //! [`OwnerState`] routes requests and timers to its components, whose state is private.
@@ -91,14 +91,14 @@ use std::sync::Arc;
 /// How many messages may be sent now, by core index. [`OwnerState::drain`] counts them down.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Room {
-    /// Room for `Changed` and `NameChanged` messages to each home core.
+    /// Credit for `Changed` and `NameChanged` messages to each home core.
     pub replies: Vec<usize>,
-    /// Room for `Named` and `Propose` requests to each core.
+    /// Credit for `UpdateName` and `Propose` requests to each core.
     pub requests: Vec<usize>,
 }
 
 impl Room {
-    /// Unlimited room, for a node of this many cores.
+    /// Unlimited credit, for a node of this many cores.
     pub fn unbounded(cores: usize) -> Self {
         Self { replies: vec![usize::MAX; cores], requests: vec![usize::MAX; cores] }
     }
@@ -153,7 +153,7 @@ impl OwnerState {
         self.env.tables = tables;
     }
 
-    /// This node has others beside it.
+    /// Enables replication, for a node that has peers.
     pub fn replicate(&mut self) {
         self.distro = Some(Distro::new(self.env.core));
         self.env.members = Some(Members::default());
@@ -171,7 +171,7 @@ impl OwnerState {
         self.services.begin_above(revision);
     }
 
-    /// The highest revision that was shown.
+    /// The highest revision that was served.
     pub fn highest_revision(&self) -> u64 {
         self.services.highest_revision()
     }
@@ -181,8 +181,7 @@ impl OwnerState {
         self.log.catch_up(&mut context!(self, now), &mut self.heartbeats);
     }
 
-    /// Carries out one request of a home (or owner) core. The result is its one response, for
-    /// `from`.
+    /// Executes one request of a home (or owner) core. The result is its one response, for `from`.
     pub fn handle(&mut self, now: Now, from: Core, core_request: CoreRequest) -> CoreReply {
         self.catch_up(now);
         let cx = &mut context!(self, now);
@@ -253,7 +252,7 @@ impl OwnerState {
         }
     }
 
-    /// Carries out a request of the cluster's links. `None` if it is answered later, by
+    /// Executes a request of the cluster's links. `None` if the reply is deferred to
     /// [`Self::drain`].
     pub fn distro(
         &mut self,
@@ -326,13 +325,13 @@ impl OwnerState {
         Some(CoreReply::Opened { waiter, answer: Answer::Distro(Box::new(reply)) })
     }
 
-    /// Whether another node is responsible for the client of this call. Then it is handed over, and
-    /// answered later.
+    /// Forwards the call if another node is responsible for its client; the reply then follows
+    /// later. Returns whether it did.
     pub fn hand_over(&mut self, from: Core, waiter: Waiter, order: &CheckedCall) -> bool {
         self.distro.as_mut().is_some_and(|distro| distro.hand_over(&self.env, from, waiter, order))
     }
 
-    /// Carries out a call that another node has handed over.
+    /// Executes a call that another node has forwarded.
     fn carry(&mut self, now: Now, from: u64, call: &[u8]) -> Reply {
         let answer = match handover::decode(call) {
             Ok(order) => self.open_via(now, order, Route::via(from)),

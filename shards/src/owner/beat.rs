@@ -1,7 +1,7 @@
-//! Ephemeral instances that their clients keep alive with beats (`naming.md` 9): one record for
-//! each (service, ip, port), on the owner core of the service.
+//! Ephemeral instances that their clients keep alive with heartbeats (`naming.md` 9): one record
+//! for each (service, ip, port), on the owner core of the service.
 //!
-//! A beat only stores a time, and a timer entry checks it once for each timeout. So a million
+//! A heartbeat only stores a time, and a timer entry checks it once for each timeout. So a million
 //! instances need one table and one wheel. All times are running time of the process.
 
 use crate::containers::index::Index;
@@ -17,21 +17,21 @@ use crate::wheel::{NO_TICK, Tick, Timer, Wheel};
 use ahash::RandomState;
 
 /// Deadlines are rounded up to a multiple of this, so that a core wakes at most four times a second
-/// for beats. Nacos checks every 5 s.
+/// for heartbeats. Nacos checks every 5 s.
 const ROUND_MS: u64 = 256;
 
-/// The longest time until a silent instance is checked again while missing beats have no
-/// consequence: the period of Nacos.
+/// The longest time until an overdue instance is checked again while expiry is suspended: the
+/// period of Nacos.
 const LATER_MS: u64 = 5_000;
 
 /// The time limits of one instance, ms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Times {
-    /// Interval between beats that the client is told.
+    /// The heartbeat interval that is sent to the client.
     pub interval: u32,
-    /// Silence after which the instance is unhealthy.
+    /// Time without heartbeats after which the instance is unhealthy.
     pub timeout: u32,
-    /// Silence after which the instance is removed.
+    /// Time without heartbeats after which the instance is removed.
     pub delete: u32,
 }
 
@@ -47,13 +47,13 @@ impl Times {
         }
     }
 
-    /// For a node on which missing beats alone do not remove instances.
+    /// For a node on which missed heartbeats alone do not remove instances.
     pub fn kept(self, client_expired_ms: u32) -> Self {
         Self { delete: client_expired_ms, ..self }
     }
 }
 
-/// The consequence of missing beats.
+/// The consequence of missed heartbeats.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
     Unhealthy,
@@ -61,7 +61,7 @@ pub enum Verdict {
     Gone,
 }
 
-/// An instance with missing beats.
+/// An instance with missed heartbeats.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MissedHeartbeats {
     pub service: ServiceId,
@@ -76,10 +76,10 @@ struct Record {
     service: ServiceId,
     ip: Box<str>,
     port: i32,
-    /// Time of the last beat, ms.
+    /// Time of the last heartbeat, ms.
     last_ms: u64,
     times: Times,
-    /// By which others know it, and the last one.
+    /// The registration by which other nodes know it, and its latest one.
     name: Registration,
     registered: Registration,
     tick: Tick,
@@ -103,13 +103,13 @@ pub struct BeatRow<'a> {
     pub service: ServiceId,
     pub ip: &'a str,
     pub port: i32,
-    /// Time of the last beat, ms.
+    /// Time of the last heartbeat, ms.
     pub last_ms: u64,
-    /// Since when it is unhealthy for want of beats, ms.
+    /// Since when it is unhealthy because of missed heartbeats, ms.
     pub unhealthy_ms: Option<u64>,
 }
 
-/// All instances of one owner core that are kept alive by beats.
+/// All instances of one owner core that are kept alive by heartbeats.
 #[derive(Debug)]
 pub struct HeartbeatTable {
     records: Slab<Record>,
@@ -136,8 +136,8 @@ impl HeartbeatTable {
         self.index.find(&key, |at| self.records[at].key() == key)
     }
 
-    /// Adds an instance that [`HeartbeatTable::find`] did not find, as if it had just sent a beat.
-    /// `None`: the limit [`BEATING_PER_CORE_MAX`] is reached.
+    /// Adds an instance that [`HeartbeatTable::find`] did not find, as if it had just sent a
+    /// heartbeat. `None`: the limit [`HEARTBEATS_PER_CORE_MAX`] is reached.
     pub fn insert(
         &mut self,
         (service, ip, port): (ServiceId, &str, i32),
@@ -197,7 +197,7 @@ impl HeartbeatTable {
         record.name.client()
     }
 
-    /// Interval between beats that its client is told, ms.
+    /// The heartbeat interval that is sent to its client, ms.
     pub fn interval_ms(&self, at: u32) -> u32 {
         self.records[at].times.interval
     }
@@ -220,13 +220,13 @@ impl HeartbeatTable {
         self.arm(at, wheel);
     }
 
-    /// The instance's metadata changed: sets its time limits. This does not count as a beat.
+    /// The instance's metadata changed: sets its time limits. This does not count as a heartbeat.
     pub fn update_beat_times(&mut self, at: u32, times: Times, wheel: &mut Wheel) {
         self.records[at].times = times;
         self.arm(at, wheel);
     }
 
-    /// Records a beat. Returns true if the instance was unhealthy.
+    /// Records a heartbeat. Returns true if the instance was unhealthy.
     pub fn beat(&mut self, at: u32, now_ms: u64, wheel: &mut Wheel) -> bool {
         let record = &mut self.records[at];
         record.last_ms = now_ms;
@@ -237,7 +237,7 @@ impl HeartbeatTable {
         true
     }
 
-    /// Notes where its client has sent a request. Returns whether that changed its route.
+    /// Records where its client has sent a request. Returns whether that changed its route.
     pub fn add_route(&mut self, at: u32, via: Route) -> bool {
         let route = &mut self.records[at].route;
         let added = route.and(via);
@@ -248,8 +248,8 @@ impl HeartbeatTable {
         self.records[at].route
     }
 
-    /// The facts that decide whether its missing beats have a consequence. A client that has only
-    /// used one of the `unreachable` members shares the fate of that member's other clients.
+    /// The inputs that decide whether its missed heartbeats have a consequence. A client that has
+    /// only used one of the `unreachable` members is treated like that member's other clients.
     pub fn retained(&self, at: u32, unreachable: &[Route], now_ms: u64) -> Option<Retained> {
         let record = self.records.get(at)?;
         let cause = match unreachable.contains(&record.route) {
@@ -265,7 +265,7 @@ impl HeartbeatTable {
         self.index.remove(&record.key(), at);
     }
 
-    /// When missing beats have a consequence. The limit must be exceeded, as in Nacos.
+    /// When missed heartbeats have a consequence. The limit must be exceeded, as in Nacos.
     fn deadline(record: &Record) -> u64 {
         let times = record.times;
         let allowed = if record.healthy { times.timeout.min(times.delete) } else { times.delete };
@@ -280,7 +280,8 @@ impl HeartbeatTable {
         }
     }
 
-    /// The service and key of the instance of an expired timer entry, if it has missed its beats.
+    /// The service and key of the instance of an expired timer entry, if it has missed its
+    /// heartbeats.
     pub fn overdue(&self, at: u32, tick: Tick, now_ms: u64) -> Option<(ServiceId, ClientKey)> {
         let record = self.records.get(at).filter(|record| record.tick == tick)?;
         (Self::deadline(record) <= now_ms).then(|| (record.service, record.name.client()))
@@ -294,7 +295,7 @@ impl HeartbeatTable {
         is_late.then(|| (record.service, record.name.client()))
     }
 
-    /// A timer entry expired while missing beats must have no consequence.
+    /// Reschedules an expired timer entry while expiry is suspended.
     pub fn look_later(&mut self, at: u32, tick: Tick, now_ms: u64, wheel: &mut Wheel) {
         if let Some(record) = self.records.get_mut(at).filter(|record| record.tick == tick) {
             let later_ms = u64::from(record.times.interval).clamp(1_000, LATER_MS);

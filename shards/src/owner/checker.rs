@@ -1,17 +1,18 @@
 //! Health checks of persistent instances (`naming.md` 10): one record for each instance, on the
 //! owner core of its service.
 //!
-//! A timer entry says when an instance is due. Due instances wait in a queue until a probe is free.
-//! Probes are sent outside of this crate ([`Check`]) and return an [`Outcome`]. A resulting change
-//! of health waits as a [`HealthFlip`] until it is proposed. Health itself is replicated: it
-//! changes here only by [`Checks::put`], when the proposal was applied. If a proposal is lost, the
-//! next result leads to another one. No instance is removed for being unhealthy.
+//! A timer entry marks when an instance is due. Due instances wait in a queue until a probe is
+//! free. Probes are sent outside of this crate ([`Check`]) and return a [`ProbeOutcome`]. A
+//! resulting change of health waits as a [`HealthUpdate`] until it is proposed. Health itself is
+//! replicated: it changes here only by [`Checks::put`], when the proposal was applied. If a
+//! proposal is lost, the next result leads to another one. No instance is removed for being
+//! unhealthy.
 //!
 //! Instances of clients are among them if they ask for it (`health/asking.rs`). Their results are
 //! judged at once ([`Verdict`]), by rules of their own.
 //!
-//! All times are running time of the process. A probe that timed out while the process did not run
-//! says nothing about the instance.
+//! All times are running time of the process. A probe that timed out during a process stall is
+//! ignored.
 
 use crate::containers::index::Index;
 use crate::containers::intern::Interner;
@@ -62,8 +63,8 @@ pub struct CheckedInstance<'a> {
     pub probe: Option<Probe>,
     /// The replicated health.
     pub healthy: bool,
-    /// Revision of the state that `healthy` is from; sent with every proposal. [`OF_CLIENT`] if
-    /// there is none.
+    /// Revision of the state that `healthy` is from; sent with every proposal. [`CLIENT_REVISION`]
+    /// if there is none.
     pub revision: u64,
 }
 
@@ -113,17 +114,17 @@ struct Record {
     /// When it became unhealthy, s; 0 if that was before this record.
     unhealthy_s: u32,
     state: State,
-    /// What the last check found.
+    /// The outcome of the last check.
     last: Option<Outcome>,
     healthy: bool,
-    /// It is in [`Checks::flips`].
+    /// It is in [`Checks::updates`].
     flipping: bool,
 }
 
 // A core may hold a hundred thousand of them. The address takes some 16 bytes more.
 const _: () = assert!(size_of::<Record>() <= 96);
 
-/// What checks know about one instance, for operators. Times as everywhere here.
+/// The check state of one instance, for operators. Times are running time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CheckedState {
     pub unchecked: Option<Unchecked>,
@@ -155,7 +156,7 @@ impl Record {
     }
 }
 
-/// What a result means for a client's instance.
+/// The status of an ephemeral instance after a check.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Verdict {
     pub service: ServiceKey,
@@ -175,7 +176,7 @@ pub struct Checks {
     /// Due records with their generations, in order. May contain removed ones.
     line: VecDeque<(u32, u32)>,
     in_flight: Slab<RunningProbe>,
-    /// Number of gRPC calls among them.
+    /// Number of gRPC probes in flight.
     calls: usize,
     /// Number of clients' instances.
     of_clients: usize,
@@ -300,7 +301,7 @@ impl Checks {
         record.revision = subject.revision;
         self.of_clients += usize::from(record.is_of_client());
         if record.is_of_client() {
-            // Whoever registers again begins anew.
+            // A new registration resets the failure count.
             record.streak = 0;
         }
         if record.healthy != subject.healthy {
@@ -347,7 +348,7 @@ impl Checks {
         }
     }
 
-    /// What checks know about an instance; `None` if it is not checked here.
+    /// The check state of an instance; `None` if it is not checked here.
     pub fn seen(&self, service: &ServiceKey, ip: &str, port: i32) -> Option<CheckedState> {
         let record = &self.records[self.find((service, ip, port))?];
         let unhealthy_ms = u64::from(record.unhealthy_s) * 1_000;
@@ -398,7 +399,7 @@ impl Checks {
             let due_ms = record.due_ms;
             return self.arm(at, due_ms, means.wheel);
         }
-        // Looked at again later: the node that checks it may have gone.
+        // Rescheduled, because the node that checks it may depart.
         let shared = means.members.filter(|_| !record.is_of_client());
         let others = shared.and_then(|all| all.other(&record.ip, record.port)).is_some();
         if others || means.is_paused || !means.switches.health_check_enabled || self.stopped {
@@ -471,7 +472,7 @@ impl Checks {
         self.arm(at, means.now_ms + POSTPONED_MS + more, means.wheel);
     }
 
-    /// Handles the result of a probe. Returns what it means for a client's instance.
+    /// Handles the result of a probe. Returns the new status of an ephemeral instance.
     pub fn done(
         &mut self,
         ticket: Ticket,
@@ -524,8 +525,8 @@ impl Checks {
         None
     }
 
-    /// A client's instance is unhealthy after one failure and hidden after three, until it answers
-    /// again. One that has no health service is left alone.
+    /// An ephemeral instance is unhealthy after one failure and hidden after three, until a check
+    /// passes. One without a health service stays healthy.
     fn judge_client(&mut self, at: u32, outcome: Outcome, switches: &Switches) -> Option<Verdict> {
         if outcome == Outcome::Unable || !switches.health_check_enabled || self.stopped {
             return None;
@@ -570,13 +571,13 @@ impl Checks {
         }
     }
 
-    /// Whether [`Checks::take_flips`] may return something.
+    /// Whether [`Checks::take_updates`] may return something.
     pub fn has_flips(&self) -> bool {
         !self.flips.is_empty()
     }
 
-    /// Takes out at most `flips_max` changes of health to propose. If a proposal fails, the
-    /// instance keeps its health, and the next result leads to another proposal.
+    /// Takes at most `max` health changes to propose. If a proposal fails, the instance keeps its
+    /// health, and the next result leads to another proposal.
     pub fn take_flips(&mut self, flips_max: usize) -> Vec<HealthFlip> {
         let mut flips = Vec::with_capacity(flips_max.min(self.flips.len()));
         while flips.len() < flips_max
@@ -634,7 +635,7 @@ pub struct HealthFlip {
     pub ip: Box<str>,
     pub port: i32,
     pub healthy: bool,
-    /// `Checked::revision`.
+    /// `CheckTarget::revision`.
     pub revision: u64,
 }
 

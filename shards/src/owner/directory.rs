@@ -1,10 +1,10 @@
 //! The service names of whole namespaces, on their directory core: for service lists and fuzzy
 //! watches.
 //!
-//! Owner cores report each name that appears or vanishes (`CoreRequest::Named`), so a list needs no
-//! other core. A changed name is kept with the set of home cores that must still be notified. If it
-//! changes again before there is room in their queues, only the latest change is sent; Nacos merges
-//! by (client, service) too.
+//! Owner cores report each name that appears or vanishes (`CoreRequest::UpdateName`), so a list
+//! needs no other core. A changed name is kept with the set of home cores that must still be
+//! notified. If it changes again before their queues have capacity, only the latest change is sent;
+//! Nacos merges by (client, service) too.
 
 use crate::key::{ConnKey, Core, Home, ServiceKey};
 use crate::limits::{CHANGES_PER_TURN_MAX, FUZZY_PATTERNS_PER_CORE_MAX};
@@ -35,7 +35,7 @@ const BLOCKS_JOINED_MAX: usize = 128;
 pub struct Directory {
     namespaces: HashMap<Box<str>, BTreeMap<Box<str>, Names>, RandomState>,
     names: usize,
-    /// `None` if nobody looks for labels.
+    /// `None` if lookups by label are disabled.
     labels: Option<Labels>,
     patterns: Vec<Watched>,
     /// Names whose latest change has not been sent to every home core.
@@ -104,10 +104,10 @@ impl Directory {
         (names.map_or(0, Names::len), page.into_iter().flatten())
     }
 
-    /// The services of a namespace whose group and name contain these texts: the total, and one
-    /// page of them. Without a text for the name, the cost depends on the groups and the page only.
-    /// With one, every name is searched (`Names::holding`), and a case-sensitive search compares
-    /// each match again. Only administrators search.
+    /// The services of a namespace whose group and name contain these strings: the total, and one
+    /// page of them. Without a string for the name, the cost depends on the groups and the page
+    /// only. With one, every name is searched (`ServiceNames::search`), and a case-sensitive search
+    /// compares each match again. Only administrators search.
     pub fn search(
         &mut self,
         namespace: &str,
@@ -221,7 +221,7 @@ impl Directory {
         }
     }
 
-    /// Adds a name to those found by their labels, or removes it.
+    /// Adds a name to the label index, or removes it.
     fn label(&mut self, key: impl FnOnce() -> ServiceKey, is_there: bool) {
         match &mut self.labels {
             Some(labels) if is_there => labels.insert(key()),
@@ -315,15 +315,15 @@ impl Directory {
         CoreReply::Watched { waiter, watch, body, differences }
     }
 
-    /// `None`: too many patterns, or an invalid one (which the home core has refused before).
+    /// `None`: too many patterns, or an invalid one (which the home core has already rejected).
     fn add_pattern(&mut self, now: Now, text: &str) -> Option<usize> {
         let pattern = Pattern::parse(text)?;
         let is_own = |watched: &Watched| watched.pattern.namespace() == pattern.namespace();
         let is_at_limit = self.patterns.iter().filter(|it| is_own(it)).count() >= self.patterns_max;
         if is_at_limit || self.patterns.len() >= FUZZY_PATTERNS_PER_CORE_MAX.max(self.patterns_max)
         {
-            // Nacos refuses until its cleaner has run; we remove a pattern without watchers at
-            // once.
+            // Nacos rejects until its cleaner has run; we evict a pattern without watchers
+            // immediately.
             let is_idle = |it: &Watched| it.watchers.is_empty() && (!is_at_limit || is_own(it));
             let idle = self.patterns.iter().position(is_idle)?;
             self.patterns.remove(idle);
@@ -358,8 +358,8 @@ impl Directory {
         });
     }
 
-    /// Emits `NameChanged` as far as there is room, at most [`CHANGES_PER_TURN_MAX`] per core. True
-    /// if something has to wait for room.
+    /// Emits `NameChanged` as far as `credit` allows, at most [`CHANGES_PER_TURN_MAX`] per core.
+    /// True if something has to wait for credit.
     pub fn drain(&mut self, room: &mut [usize], out: &mut Vec<Effect>) -> bool {
         let mut blocked = false;
         for (home, queue) in self.queues.iter_mut().enumerate() {

@@ -29,9 +29,9 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 #[derive(Debug)]
 pub struct Distro {
-    /// The request for changes that waits for some.
+    /// The pending long poll for changes.
     asked: Option<(Core, Waiter)>,
-    /// Calls to hand over, and those that wait for an answer, by their numbers.
+    /// Calls to forward, and forwarded calls that await a response, by call ID.
     calls: Vec<Handover>,
     answered_later: HashMap<u32, Waiting>,
     last_call: u32,
@@ -40,12 +40,12 @@ pub struct Distro {
     uses_links: bool,
 }
 
-/// Who waits for the answer of another node.
+/// A caller that waits for the response of another node.
 #[derive(Debug)]
 struct Waiting {
     from: Core,
     waiter: Waiter,
-    /// To a question, not to a client's call.
+    /// A node query, not a client's call.
     is_question: bool,
 }
 
@@ -61,8 +61,8 @@ impl Distro {
         }
     }
 
-    /// Hands a call over to the node that is responsible for its client. Returns false if that is
-    /// this one, or too many calls wait.
+    /// Forwards a call to the node that is responsible for its client. Returns false if that is
+    /// this node, or too many calls are pending.
     pub fn hand_over(
         &mut self,
         env: &Environment,
@@ -79,7 +79,7 @@ impl Distro {
         self.send(waiting, to, slot, || handover::encode(order).into())
     }
 
-    /// Sends a question to another node. Returns false if too many calls wait.
+    /// Sends a query to another node. Returns false if too many calls are pending.
     pub fn ask_node(&mut self, from: Core, waiter: Waiter, to: u64, question: Bytes) -> bool {
         self.send(Waiting { from, waiter, is_question: true }, to, QUESTION, || question)
     }
@@ -100,7 +100,7 @@ impl Distro {
         true
     }
 
-    /// Passes on the answer to a call that was handed over.
+    /// Passes on the response to a forwarded call.
     pub fn answered(&mut self, call: u32, answer: Option<Bytes>, out: &mut Vec<Effect>) {
         let waits = self.answered_later.remove(&call);
         let Some(Waiting { from, waiter, is_question }) = waits else { return };
@@ -153,7 +153,7 @@ impl Distro {
         Some((from, waiter, Reply::Changes { items, digests, calls }))
     }
 
-    /// Answers the request for changes, if there are some.
+    /// Replies to the request for changes, if there are some.
     pub(super) fn drain_distro(&mut self, cx: &mut Context<'_>, out: &mut Vec<Effect>) {
         self.drain_links(cx, out);
 
@@ -169,7 +169,7 @@ impl Distro {
 pub(super) fn whole_slots(core: Core, services: &ServiceTable, slots: &[u16], after: u32) -> Reply {
     let mut items: BTreeMap<u16, Items> = BTreeMap::new();
     let wanted: HashSet<u16> = slots.iter().copied().collect();
-    // A slot is sent as a whole, so a large answer ends with a slot, not with a service.
+    // A slot is sent in full, so a large reply ends with a slot, not with a service.
     let (mut bytes, mut next) = (0, None);
     let mut order: Vec<u16> = slots.to_vec();
     order.sort_unstable();
@@ -253,11 +253,11 @@ pub(super) fn take_items(
     peer: Peer,
     items: &Items,
 ) {
-    // Publications in slots that are sent as a whole: what is not among them is gone.
+    // Publications in slots that are sent in full: whatever is not among them was removed.
     let mut whole: BTreeMap<u16, HashSet<(ServiceKey, ClientKey)>> = BTreeMap::new();
     let mut left: BTreeMap<u16, u32> = BTreeMap::new();
     for (slot, bytes) in items {
-        // Items that make no sense are left out; the digests will show it.
+        // Malformed items are skipped; the digests will reveal the difference.
         let Ok(change) = item::read(bytes) else { continue };
         match change {
             Change::Shown { revision } => cx.services.follow_revision(cx.now, cx.env, revision),
@@ -295,7 +295,7 @@ pub(super) fn take_items(
                 if !heartbeats.is_latest(cx, &service, client, &publication) {
                     continue;
                 }
-                // Refused only while the service is persistent here; then it is not shown.
+                // Rejected only while the service is persistent here; then it is not listed.
                 let put = cx.put_version(&service, client, publication, version);
                 let Ok(id) = put else { continue };
                 heartbeats.replace_earlier(cx, id, client);
@@ -332,7 +332,7 @@ fn drop_missing(
     }
 }
 
-/// Appends what the clients of one other node publish for a service, with the names it gave them.
+/// Appends what the clients of one other node publish for a service, with the ids that it assigned.
 fn put_of(peer: Peer, service: &Service, items: &mut Items, bytes: &mut usize) {
     // The receiver may have lost its data, and must not list them with a lower revision.
     if service.publishers.versions().any(|(client, ..)| client.is_from(peer)) {

@@ -57,8 +57,8 @@ pub(super) fn open_edit_many(
     Ok(edited(key, places, edit, mode))
 }
 
-/// The instances at the wanted addresses, or all if none is given; only those of one kind if
-/// one is given.
+/// The instances at the `wanted` addresses, or all if it is empty; filtered by `ephemeral` if
+/// given.
 pub(super) fn open_places(
     services: &ServiceTable,
     key: &ServiceKey,

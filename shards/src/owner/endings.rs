@@ -1,5 +1,5 @@
-//! What has ended of clients over HTTP: addresses that were deregistered, and instances that
-//! another node has no more and that may be with a third one.
+//! Tombstones of HTTP clients: deregistered addresses, and instances that one peer has dropped and
+//! that may have moved to another.
 
 use crate::distro::hash_of;
 use crate::distro::registration::Registration;
@@ -9,11 +9,11 @@ use std::collections::{HashMap, VecDeque};
 
 #[derive(Debug, Default)]
 pub struct Endings {
-    /// By service and address: the registration that was the last, and until when that is kept, by
-    /// the tick clock, ms.
+    /// By service and address: the last registration, and when the tombstone expires (tick clock,
+    /// ms).
     ended: HashMap<u64, (Registration, u64)>,
     queue: VecDeque<(u64, u64)>,
-    /// Instances that are still shown, and since when.
+    /// Instances that are still listed, and since when.
     moving: VecDeque<(u64, ServiceKey, ClientKey)>,
 }
 
@@ -22,14 +22,14 @@ fn number(service: &ServiceKey, ip: &str, port: i32) -> u64 {
 }
 
 impl Endings {
-    /// Notes that everything up to this registration is over.
+    /// Records that all registrations up to `end` are removed.
     pub fn end(
         &mut self,
         now_ms: u64,
         (service, ip, port): (&ServiceKey, &str, i32),
         end: Registration,
     ) {
-        // Beyond the limit, what another node still has is shown until it misses heartbeats.
+        // Beyond the limit, a peer's stale instance stays listed until it misses heartbeats.
         if self.queue.len() < DISTRO_CHANGES_MAX {
             let number = number(service, ip, port);
             let until_ms = now_ms + ENDING_KEPT_MS;
@@ -39,26 +39,26 @@ impl Endings {
         }
     }
 
-    /// The last registration of an address that is over.
+    /// The last removed registration of an address.
     pub fn last(&self, service: &ServiceKey, ip: &str, port: i32) -> Option<Registration> {
-        // Nearly always there is none.
+        // Fast path: there are usually no tombstones.
         let number = (!self.ended.is_empty()).then(|| number(service, ip, port))?;
         self.ended.get(&number).map(|(last, _)| *last)
     }
 
-    /// Whether another instance can be shown for a while. A client that registers again and again
-    /// at nodes that end would fill the memory otherwise.
+    /// Whether another moving instance can be retained. Without a limit, a client that keeps
+    /// registering on nodes that then stop would exhaust memory.
     pub fn has_room(&self) -> bool {
         self.moving.len() < BEATING_PER_CORE_MAX
     }
 
-    /// Keeps showing an instance for a while.
+    /// Keeps a moving instance listed for a while.
     pub fn moves(&mut self, now_ms: u64, service: ServiceKey, client: ClientKey) {
         self.moving.push_back((now_ms, service, client));
     }
 
-    /// Forgets what is old. Returns an instance that is to be shown no more, according to
-    /// the time at which it began to move.
+    /// Drops expired tombstones. Returns a moving instance that has expired, judged by when it
+    /// began to move.
     pub fn next_due(
         &mut self,
         now_ms: u64,
@@ -67,7 +67,7 @@ impl Endings {
         while let Some((until_ms, number)) = self.queue.front()
             && *until_ms <= now_ms
         {
-            // It may have ended once more since.
+            // The tombstone may have been renewed since.
             if self.ended.get(number).is_some_and(|(_, until_ms)| *until_ms <= now_ms) {
                 self.ended.remove(number);
             }

@@ -68,8 +68,8 @@ impl Environment {
         self.tables.switches().now().health_check_enabled
     }
 
-    /// The heartbeat interval that a client is told. Its metadata takes precedence over the switch,
-    /// but there Nacos' default value counts as not set.
+    /// The heartbeat interval returned to a client. Its metadata takes precedence over the switch,
+    /// but Nacos' default value in the metadata counts as not set.
     pub fn beat_interval(&self, interval_ms: u32) -> u32 {
         if i64::from(interval_ms) != Beats::DEFAULT.interval_ms {
             return interval_ms;

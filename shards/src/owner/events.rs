@@ -1,4 +1,4 @@
-//! What the owner core writes into its journal: the differences that a change has made.
+//! Journal events of the owner core, computed as the difference before and after a change.
 
 use crate::config::table::Tables;
 use crate::durable::state::{Author, Change, Removal};
@@ -28,7 +28,7 @@ fn all(service: &Service) -> Vec<Host> {
     service.hosts().map(|host| host.into_owned()).collect()
 }
 
-/// An instance in its service.
+/// The key of an instance within its service.
 fn address(host: &Host) -> (&str, i32, &str) {
     (host.ip(), host.port(), host.cluster())
 }
@@ -183,8 +183,8 @@ impl EventRecorder {
         }
     }
 
-    /// Answers a reader of the journal; `None` if it is answered later, by [`Self::drain`]. The
-    /// first reader begins the journal.
+    /// Replies to a journal reader; `None` if [`Self::drain`] replies later. The first reader
+    /// creates the journal.
     pub(crate) fn read(
         &mut self,
         now: Now,
@@ -215,7 +215,7 @@ impl EventRecorder {
         }
     }
 
-    /// Answers readers that waited for an event.
+    /// Replies to readers that were waiting for an event.
     pub(super) fn drain(&mut self, now: Now, out: &mut Vec<Effect>) {
         let Some(journal) = self.journal.as_mut().filter(|journal| journal.is_due()) else {
             return;
@@ -232,7 +232,7 @@ fn opened(waiter: Waiter, page: EventPage) -> CoreReply {
     CoreReply::Opened { waiter, answer }
 }
 
-/// The same instance, published by another client. Not looked for in very large services.
+/// The same instance, published by another client. Very large services are not searched.
 fn elsewhere<'a>(service: &'a Service, publisher: ClientKey, host: &Host) -> Option<Cow<'a, Host>> {
     if service.publishers.len() > REPLACED_SEARCHED_MAX {
         return None;

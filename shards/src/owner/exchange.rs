@@ -1,4 +1,4 @@
-//! What an owner core has to tell other nodes about the publications of this node's clients.
+//! Outgoing Distro state of an owner core: changes in the publications of this node's clients.
 
 use crate::distro::digests::SlotDigests;
 use crate::distro::item::{Items, Origin};
@@ -19,7 +19,7 @@ pub struct Exchange {
     map: Map,
     /// Publications that changed. Encoded when they are sent, so that the latest state wins.
     waiting: VecDeque<(ServiceKey, ClientKey)>,
-    /// Items that a later change must not replace. They are sent before those that wait.
+    /// Items that a later change must not replace. They are sent before those in `waiting`.
     encoded: VecDeque<Item>,
     /// The last version given to a publication.
     version: u32,
@@ -31,7 +31,7 @@ pub struct Exchange {
     compare_at_ms: u64,
     is_due: bool,
 
-    /// How far the clock of any node that was heard is ahead of this one's running time, ms.
+    /// How far the most advanced clock seen on any node is ahead of this node's running time, ms.
     lead_ms: u64,
 }
 
@@ -59,21 +59,21 @@ impl Exchange {
         self.version
     }
 
-    /// A publication has another version now, or is gone. Versions are 0 if there was or is none.
+    /// Records a new version of a publication, or its removal. Version 0 means absent.
     pub fn changed(&mut self, service: &ServiceKey, client: ClientKey, before: u32, now: u32) {
         if !matches!(client, ClientKey::Remote { .. }) {
             if self.waiting.len() < DISTRO_CHANGES_MAX {
                 self.waiting.push_back((service.clone(), client));
             } else {
-                // The digests will show what the others lack.
+                // The digest comparison will reveal what the peers lack.
                 self.is_due = true;
             }
         }
         self.note(service, client, before, now);
     }
 
-    /// The same, but other nodes are not told. What they do not see by themselves, the digests will
-    /// show.
+    /// Like [`Self::changed`], but only updates the digests. Peers that miss the change detect it
+    /// when digests are compared.
     pub fn note(&mut self, service: &ServiceKey, client: ClientKey, before: u32, now: u32) {
         let (digests, origin) = match client {
             ClientKey::Remote { peer, core, slot, generation } => {
@@ -91,46 +91,46 @@ impl Exchange {
         }
     }
 
-    /// Tells the other nodes that whatever was registered at an address up to this is over.
+    /// Sends the peers a tombstone for all registrations of an address up to `end`.
     pub fn tell_end(&mut self, service: &ServiceKey, ip: &str, port: i32, end: Registration) {
-        // Untold, it is shown for as long as something that may have moved.
+        // If it is dropped, peers list the instance for as long as one that may have moved.
         self.send_first(service, item::ended(service, ip, port, end));
     }
 
-    /// Sends an item before the changes that wait, unless too many are queued.
+    /// Sends an item ahead of the queued changes, unless too many are queued.
     pub fn send_first(&mut self, service: &ServiceKey, item: Vec<u8>) {
         if self.encoded.len() < DISTRO_CHANGES_MAX {
             self.encoded.push_back((service.slot() as u16, item.into()));
         }
     }
 
-    /// The slots in which this node does not know what the peer knows.
+    /// The slots whose digests differ from the peer's.
     pub fn differ(&mut self, peer: Peer, digests: &Digests) -> Vec<u16> {
         let fresh = || SlotDigests::new(self.map, self.core);
         self.others.entry(peer).or_insert_with(fresh).differ(digests)
     }
 
-    /// Everything of this peer is gone.
+    /// Drops the digests of a peer whose publications were all purged.
     pub fn forgotten(&mut self, peer: Peer) {
         self.others.remove(&peer);
     }
 
-    /// The time of the clock that is most ahead, as far as this node has heard.
+    /// The time of the most advanced clock that this node has seen.
     pub fn clock_ms(&self, now: Now) -> u64 {
         now.unix_ms.max(now.tick_ms + self.lead_ms)
     }
 
-    /// Another node has used this time.
+    /// Records a timestamp that another node has used.
     pub fn hear_clock(&mut self, now: Now, unix_ms: u64) {
         self.lead_ms = self.lead_ms.max(unix_ms.saturating_sub(now.tick_ms));
     }
 
-    /// Compares digests with the next answer.
+    /// Includes the digests in the next reply.
     pub fn compare(&mut self) {
         self.is_due = true;
     }
 
-    /// Looks whether it is time to compare digests.
+    /// Checks whether it is time to compare digests.
     pub fn tick(&mut self, now_ms: u64) {
         self.is_due |= now_ms >= self.compare_at_ms;
     }

@@ -1,8 +1,7 @@
-//! Calls of clients over HTTP that another node must carry out.
+//! Forwarding of HTTP clients' calls to the node that must execute them.
 //!
-//! A client without a connection sends each heartbeat to any node. So that one node judges whether
-//! it lives, its address decides which: all nodes compute the same one, and hand the client's calls
-//! over to it.
+//! A client without a connection sends each heartbeat to any node. Exactly one node must track its
+//! liveness, so all nodes derive that node from the client's address and forward its calls there.
 
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::key::{NameError, ServiceKey};
@@ -11,7 +10,7 @@ use crate::message::checked_call::{CheckedCall, Place};
 use crate::naming::host::{Beats, Host};
 use nacre_proto::code::Code;
 
-/// The address of the client whose call this is, if one node is responsible for it.
+/// The address of the calling client, if a single node is responsible for the call.
 pub fn client_of(order: &CheckedCall) -> Option<(&str, i32)> {
     match order {
         CheckedCall::Register { host, .. } => Some((host.ip(), host.port())),
@@ -54,7 +53,7 @@ pub fn encode(order: &CheckedCall) -> Vec<u8> {
 /// Decodes a call.
 ///
 /// # Errors
-/// What is wrong with the bytes.
+/// The bytes are malformed.
 pub fn decode(bytes: &[u8]) -> Result<CheckedCall, DecodeError> {
     let mut reader = Reader::new(bytes);
     let kind = reader.u8()?;
@@ -111,7 +110,7 @@ fn take_host(reader: &mut Reader<'_>) -> Result<(Host, Beats), DecodeError> {
     Ok((host, beats))
 }
 
-/// Encodes the answer to a call.
+/// Encodes the result of a call.
 pub fn encode_answer(answer: &Answer) -> Vec<u8> {
     let mut writer = Writer::with_capacity(16);
     match answer {
@@ -133,10 +132,10 @@ pub fn encode_answer(answer: &Answer) -> Vec<u8> {
     writer.finish()
 }
 
-/// Decodes the answer to a call.
+/// Decodes the result of a call.
 ///
 /// # Errors
-/// What is wrong with the bytes.
+/// The bytes are malformed.
 pub fn decode_answer(bytes: &[u8]) -> Result<Answer, DecodeError> {
     let mut reader = Reader::new(bytes);
     let answer = match reader.u8()? {

@@ -82,7 +82,7 @@ impl HealthChecks {
         self.with_checks(now, env, wheel, |checks, means| checks.look(at, tick, means));
     }
 
-    /// Takes over changes of checked instances, starts probes that are due, and proposes health
+    /// Applies changes of checked instances, starts probes that are due, and proposes health
     /// changes; each a bounded number at a time. True if something was proposed.
     pub fn check(
         &mut self,
@@ -134,7 +134,7 @@ impl HealthChecks {
         }
         self.flips_at_ms = lived_ms + FLIPS_PACE_MS;
         let flips = self.checks.take_flips(FLIPS_PER_COMMAND_MAX);
-        // Without room they are dropped; the next probe results produce them again.
+        // If the queue is full they are dropped; the next probe results produce them again.
         !flips.is_empty() && proposals.propose_health(&flips)
     }
 
@@ -165,7 +165,7 @@ fn subject<'a>(service: &'a ServiceKey, checked: &'a Checked) -> CheckedInstance
             let asked = checked.grpc_service.clone().map(Probe::Grpc);
             Some(asked.unwrap_or(Probe::Connect))
         }
-        // What cannot be sent was refused when it was set.
+        // Invalid probes were rejected when the checker was set.
         Checker::Http { path, headers, .. } => Probe::get(path, headers).ok(),
         Checker::Mysql { user, password, command } => Probe::query(user, password, command).ok(),
         Checker::None => None,

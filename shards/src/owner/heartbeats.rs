@@ -138,14 +138,14 @@ impl Heartbeats {
             let interval_ms = cx.env.beat_interval(self.table.interval_ms(at));
             return Ok(Answer::Beaten { interval_ms });
         }
-        // Old clients repeat what they had registered first, whatever came later. So any other
-        // registration counts more.
+        // Old clients repeat their first registration, whatever came later. So any other
+        // registration takes precedence.
         let repeated = register.map(|(host, beats)| {
             (host, beats, self.first_registration(cx, key, &address.ip, address.port))
         });
         let mut taken_over = self.beating_elsewhere(cx, key, address);
         if let Some((host, ..)) = &mut taken_over {
-            // The other node may have missed beats that went to this one.
+            // The other node may have missed heartbeats that went to this one.
             host.set_healthy(true);
         }
         let Some((host, beats, registration)) = taken_over.or(repeated) else {
@@ -163,7 +163,7 @@ impl Heartbeats {
             self.table.remove(at);
             cx.take(id, publisher, Cause::Request);
         }
-        // Another node may have taken the client over, and not be heard yet.
+        // Another node may have taken the client over, and its update may not have arrived yet.
         if let Some(distro) = cx.services.exchange_mut() {
             distro.tell_end(key, &address.ip, address.port, end);
             self.end(cx, key, (&address.ip, address.port), end);
@@ -251,7 +251,7 @@ impl Heartbeats {
         }
     }
 
-    /// Updates the heartbeat times of one instance.
+    /// Updates the heartbeat timeouts of one instance.
     fn update_beat_times(&mut self, cx: &mut Context<'_>, id: ServiceId, ip: &str, port: i32) {
         let Some(at) = self.table.find(id, ip, port) else { return };
         let Some(service) = cx.services.get(id) else { return };
@@ -262,7 +262,7 @@ impl Heartbeats {
         }
     }
 
-    /// Updates the heartbeat times of instances whose override changed.
+    /// Updates the heartbeat timeouts of instances whose override changed.
     pub fn update_all_beat_times(
         &mut self,
         cx: &mut Context<'_>,

@@ -1,9 +1,8 @@
 //! The latest changes of the services of one core, and on the Raft core of the configs, in order.
 //!
-//! A journal exists only while somebody reads it, and a minute longer, so that a reader whose
-//! connection broke finds what it missed. A reader asks for what comes after its position, and is
-//! answered as soon as there is something. Nothing is queued for readers: one that is too slow
-//! finds its position overwritten, and is told so.
+//! A journal exists only while it has readers, and a minute longer, so that a reader can reconnect
+//! without missing events. A reader long-polls for the events after its position. Nothing is queued
+//! per reader: one that is too slow finds its position overwritten, and gets `is_lost`.
 
 use crate::key::Core;
 use crate::limits::{
@@ -24,7 +23,7 @@ pub struct Journal {
     bytes: usize,
     /// Readers that wait for an event.
     held: Vec<HeldRead>,
-    /// Whether some of them may be answered.
+    /// Whether a held read may be ready to complete.
     is_due: bool,
     /// When it was last read, by the tick clock, ms.
     read_ms: u64,
@@ -35,7 +34,7 @@ struct HeldRead {
     from: Core,
     waiter: Waiter,
     read: EventRead,
-    /// When it is answered without an event, by the tick clock, ms.
+    /// When it completes without an event, by the tick clock, ms.
     until_ms: u64,
 }
 
@@ -72,7 +71,7 @@ impl Journal {
         self.is_due = !self.held.is_empty();
     }
 
-    /// Answers a reader, or holds its request until there is an event (`None`).
+    /// Returns a page, or holds the request until there is an event (`None`).
     ///
     /// # Errors
     /// Too many readers wait.
@@ -96,7 +95,7 @@ impl Journal {
         Ok(None)
     }
 
-    /// What follows a position.
+    /// The events after the reader's position.
     fn page(&self, read: &EventRead) -> EventPage {
         let end = self.end();
         let nothing = |is_lost| EventPage { events: Vec::new(), next: end, is_lost };
@@ -119,7 +118,7 @@ impl Journal {
         EventPage { events, next, is_lost: false }
     }
 
-    /// A reader has gone: its request is answered at once, since each needs an answer.
+    /// Cancels a read. It completes at once, since every request needs a reply.
     pub fn leave(&mut self, waiter: Waiter) {
         for held in self.held.iter_mut().filter(|held| held.waiter == waiter) {
             (held.until_ms, self.is_due) = (0, true);
@@ -131,19 +130,19 @@ impl Journal {
         self.events.len()
     }
 
-    /// Whether [`Journal::answers`] has something to do.
+    /// Whether [`Journal::take_replies`] has work.
     pub fn is_due(&self) -> bool {
         self.is_due
     }
 
-    /// The answers to requests that waited: those with events, and those that waited long enough.
+    /// The replies to held reads that have events or have timed out.
     pub fn answers(&mut self, now_ms: u64) -> Vec<(Core, Waiter, EventPage)> {
         self.is_due = false;
         let mut answers = Vec::new();
         for mut held in std::mem::take(&mut self.held) {
             let page = self.page(&held.read);
             if page.events.is_empty() && !page.is_lost && now_ms < held.until_ms {
-                // What was not for this reader is not looked at again.
+                // Events that the filter excluded are not scanned again.
                 self.is_due |= page.next != self.end();
                 held.read.after = Some(page.next);
                 self.held.push(held);
@@ -154,7 +153,7 @@ impl Journal {
         answers
     }
 
-    /// Once a second. False when nobody has read for so long that the journal can go.
+    /// Called once a second. False if the journal has had no reader for long enough to be dropped.
     pub fn tick(&mut self, now_ms: u64) -> bool {
         self.is_due |= self.held.iter().any(|held| held.until_ms <= now_ms);
         !self.held.is_empty() || now_ms < self.read_ms + JOURNAL_KEPT_MS

@@ -1,5 +1,5 @@
-//! Who waits for a change of the names that this core lists. A reader is told that there is one,
-//! and reads the names again.
+//! Long polls for changes of the service names that this core lists. A reader only learns that
+//! something changed, and reads the names again.
 
 use crate::key::{Core, Home};
 use crate::limits::LIST_HOLD_MS;
@@ -16,7 +16,7 @@ pub struct ListReaders {
     /// Number of the latest change.
     latest: u64,
     held: Vec<HeldRead>,
-    /// Whether some of them may be answered.
+    /// Whether a held read may be ready to complete.
     is_due: bool,
 }
 
@@ -24,12 +24,12 @@ pub struct ListReaders {
 struct HeldRead {
     from: Core,
     waiter: Waiter,
-    /// When it is answered without a change, by the tick clock, ms.
+    /// When it completes without a change, by the tick clock, ms.
     until_ms: u64,
 }
 
 impl ListReaders {
-    /// A name has come or gone, or a service has its first instance or none any more.
+    /// A name was added or removed, or a service gained its first instance or lost its last.
     pub fn changed(&mut self) {
         self.latest += 1;
         self.end(|_| true);
@@ -50,7 +50,7 @@ impl ListReaders {
         None
     }
 
-    /// A reader has gone: its request is answered at once, since each needs an answer.
+    /// Cancels a read. It completes at once, since every request needs a reply.
     fn leave(&mut self, waiter: Waiter) {
         self.end(|held| held.waiter == waiter);
     }
@@ -66,7 +66,7 @@ impl ListReaders {
         self.is_due
     }
 
-    /// The number of the latest change, for those who need not wait any longer.
+    /// The number of the latest change, for each read that is complete.
     fn answers(&mut self, now_ms: u64) -> impl Iterator<Item = (Core, Waiter, u64)> {
         self.is_due = false;
         let latest = self.latest;
@@ -79,8 +79,8 @@ impl ListReaders {
         self.is_due |= self.held.iter().any(|held| held.until_ms <= now_ms);
     }
 
-    /// Answers a core that follows the names listed here; `None` if it is answered later, by
-    /// [`Self::drain`].
+    /// Replies to a core that watches the names listed here; `None` if [`Self::drain`] replies
+    /// later.
     pub fn handle(
         &mut self,
         now: Now,
@@ -95,7 +95,7 @@ impl ListReaders {
         Some(told(waiter, latest))
     }
 
-    /// Answers readers that waited for a change.
+    /// Replies to readers that were waiting for a change.
     pub(super) fn drain(&mut self, now: Now, out: &mut Vec<Effect>) {
         for (from, waiter, latest) in self.answers(now.tick_ms) {
             out.push(Effect::CoreReply { to: Home(from), core_reply: told(waiter, latest) });

@@ -1,5 +1,5 @@
-//! Compares the owner with a naive model: random requests, varying room, and a clock that stands
-//! still, jumps and triggers the cleaner. What each home core was last sent must be what is
+//! Compares the owner with a naive model: random requests, varying send credit, and a clock that
+//! stands still, jumps and triggers the cleaner. What each home core was last sent must be what is
 //! published.
 
 use super::*;
@@ -27,7 +27,7 @@ enum Step {
     Query(usize),
     /// Time passes, ms.
     Wait(u64),
-    /// Room for so many messages per core.
+    /// Send credit per core, in messages.
     Drain([usize; 3]),
 }
 
@@ -60,7 +60,7 @@ struct World {
     published: Vec<Vec<(ConnKey, Vec<i64>)>>,
     /// By (home, service): the newest revision and ports it was sent.
     told: BTreeMap<(u16, usize), (u64, Vec<i64>)>,
-    /// By service: the highest revision that was shown.
+    /// By service: the highest revision that was served.
     highest: Vec<u64>,
     /// By service: what the directory core was last sent, as (listed, published).
     named: BTreeMap<usize, (bool, bool)>,
@@ -105,7 +105,7 @@ impl World {
         }
     }
 
-    /// Equal instances are shown once, the first one.
+    /// Of equal instances, only the first is listed.
     fn expected(&self, service: usize) -> Vec<i64> {
         let mut shown = vec![];
         for port in self.published[service].iter().flat_map(|(_, ports)| ports) {
@@ -234,7 +234,7 @@ impl World {
         }
     }
 
-    /// With enough room, every home core has been sent the latest state.
+    /// With enough credit, every home core has been sent the latest state.
     fn settle(&mut self) {
         while self.state.pending() {
             self.drain([1, 2, 3]);

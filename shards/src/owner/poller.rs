@@ -43,7 +43,7 @@ struct Record {
     agent: Box<str>,
     /// Time of its last poll, in running time of the process, ms.
     seen_ms: u64,
-    /// When to send the datagram that repeats the answer of a poll; 0 for none.
+    /// When to send the datagram that repeats the response to a poll; 0 for none.
     repeat_ms: u64,
     /// When its last datagram was sent.
     sent_ms: u64,
@@ -100,7 +100,7 @@ pub struct Polling<'a> {
     pub seen_ms: u64,
 }
 
-/// The result of [`Pollers::follow`].
+/// The result of [`Pollers::add`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Followed {
     /// A new subscription with this number. The caller must add it to the service.
@@ -151,7 +151,7 @@ impl Pollers {
     }
 
     /// A client polled and gave a UDP port. A new subscription, or one with another filter, gets a
-    /// datagram, as in Nacos. It repeats the answer of the poll, so it is sent later.
+    /// datagram, as in Nacos. It repeats the response to the poll, so it is delayed.
     pub fn follow(
         &mut self,
         service: ServiceId,

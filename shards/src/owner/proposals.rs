@@ -14,7 +14,7 @@ use std::collections::VecDeque;
 
 #[derive(Debug, Default)]
 pub struct Proposals {
-    /// Commands that wait for room.
+    /// Commands that wait for send credit.
     proposals: VecDeque<Bytes>,
 }
 
@@ -52,7 +52,7 @@ impl Proposals {
         true
     }
 
-    /// Sends queued commands as far as there is room. True if some have to wait for it.
+    /// Sends queued commands while there is credit. True if some have to wait for more.
     pub fn drain_proposals(
         &mut self,
         env: &Environment,

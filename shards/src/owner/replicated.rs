@@ -1,4 +1,4 @@
-//! The replicated state of this core's services: taken over when it changed, and cleaned up when
+//! The replicated state of this core's services: applied when it changes, and cleaned up when
 //! unused.
 //!
 //! The shared tables are authoritative. The owner core keeps what it last saw of each slot and
@@ -21,16 +21,16 @@ use std::cmp::Ordering;
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 
-/// How long clients' registrations are refused after a persistent one was approved: longer than a
-/// healthy log takes to decide it. If the log takes longer, a service may hold both kinds once.
+/// How long clients' registrations are rejected after a persistent one was approved: longer than a
+/// healthy log takes to commit it. If the log takes longer, a service may hold both kinds once.
 const CLAIM_MS: u64 = 5_000;
 
 /// The owner core's view of the replicated state.
 #[derive(Debug)]
 pub struct Log {
-    /// The version of the tables that was last taken over.
+    /// The version of the tables that was last applied.
     seen: u64,
-    /// This core's first slot, and its slots as they were last taken over.
+    /// This core's first slot, and its slots as they were last applied.
     first: u32,
     known: Vec<Arc<Slot>>,
 
@@ -102,8 +102,8 @@ impl Log {
         logged.claimed_until_ms = now.tick_ms + CLAIM_MS;
     }
 
-    /// Takes over the current replicated state. Costs one load if nothing changed, otherwise 2 µs
-    /// for the slots of a whole node, plus the changes.
+    /// Applies the current replicated state. Costs one load if nothing changed, otherwise 2 µs for
+    /// the slots of a whole node, plus the changes.
     pub fn catch_up(&mut self, cx: &mut Context<'_>, heartbeats: &mut Heartbeats) {
         let version = cx.env.tables.services().version();
         if version == self.seen {
@@ -151,7 +151,7 @@ impl Log {
         }
     }
 
-    /// Takes over the replicated state of one service.
+    /// Applies the replicated state of one service.
     fn take_over(
         &mut self,
         cx: &mut Context<'_>,

@@ -88,8 +88,8 @@ impl Retention {
         matching.map(|(client, version, _)| (client, Flags::from_version(version))).collect()
     }
 
-    /// Whether connected clients publish all addresses of a remote client's publication. That its
-    /// node is gone may not be noted here yet.
+    /// Whether connected clients publish all addresses of a remote client's publication. This core
+    /// may not know yet that its node is gone.
     fn has_moved(&self, service: &Service, client: ClientKey, publication: &Publication) -> bool {
         let ClientKey::Remote { peer, .. } = client else { return false };
         let is_there = |host: &Host| {
@@ -326,7 +326,7 @@ impl Retention {
         true
     }
 
-    /// Drops a part of what a peer has sent, in the services of some positions.
+    /// Purges a peer's publications within `scope`, in one page of services.
     pub(super) fn forget_some(
         &mut self,
         cx: &mut Context<'_>,

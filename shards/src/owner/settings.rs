@@ -1,7 +1,7 @@
 //! Services created, changed, removed and shown through the API (`naming.md` 11, `http-api.md` 3.2,
 //! 5, 7.3).
 //!
-//! The owner core checks what clients publish; then the Raft log decides.
+//! The owner core checks what clients publish; then the change goes through the Raft log.
 
 use crate::durable::command::Command;
 use crate::durable::naming::{Change, Named};
@@ -20,13 +20,13 @@ use nacre_proto::code::Code;
 
 type Outcome = Result<Answer, Refused>;
 
-/// The response for a change that the Raft log has to decide.
+/// The result for a change that must be committed to the Raft log.
 pub(super) fn approved(change: Change<'_>) -> Answer {
     let command = Command::Naming(change).encode();
     Answer::Approved(Approved { purpose: Purpose::Open, command })
 }
 
-/// Checks what clients publish, as far as the command needs it.
+/// Checks the command's precondition against what clients publish.
 pub(super) fn open_approve(
     cx: &mut Context<'_>,
     log: &mut Log,

@@ -44,7 +44,7 @@ pub struct ServiceTable {
     persistent: usize,
     /// What each namespace uses for ephemeral instances on this core.
     ledger: Ledger,
-    /// What other nodes must be told. `None` on a node that runs alone.
+    /// The changes to replicate to other nodes. `None` on a standalone node.
     distro: Option<Exchange>,
     unsaved: Unsaved,
     events: EventRecorder,
@@ -159,8 +159,7 @@ impl ServiceTable {
         self.services.absent_revision(unix_ms)
     }
 
-    /// Drops the owner's notes on replicated state if nothing is left of it, then the service if
-    /// idle.
+    /// Drops the service's replicated part if it is empty, then the service if it is idle.
     pub fn drop_idle(&mut self, id: ServiceId) {
         let Some(service) = self.services.get(id) else { return };
         if service.logged.as_ref().is_some_and(|logged| logged.is_idle()) {
@@ -283,8 +282,8 @@ impl ServiceTable {
         let Some(instances) = service.publishers.withdraw(publisher, &env.hasher) else { return };
         if let Some(distro) = &mut self.distro {
             match cause {
-                // The others see by themselves that it has moved. Told by this node, they might
-                // hear that it is gone before they hear where it is.
+                // The other nodes detect the move themselves. If this node reported the removal, it
+                // might arrive before the new registration.
                 Cause::Node => distro.note(&service.key, publisher, version, 0),
                 _ => distro.changed(&service.key, publisher, version, 0),
             }

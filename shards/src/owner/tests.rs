@@ -77,7 +77,7 @@ fn view_ips(view: &View) -> Vec<String> {
     ips(&json).into_iter().map(str::to_owned).collect()
 }
 
-/// What a query shows: ips and `lastRefTime`.
+/// The result of a query: IPs and `lastRefTime`.
 fn queried(state: &mut OwnerState, now: Now, service: &ServiceKey) -> (Vec<String>, u64) {
     let core_request = CoreRequest::Query {
         waiter: waiter(1, 9),
@@ -184,7 +184,7 @@ fn answers_are_those_of_the_request() {
     assert_eq!(state.handle(at(2), Core(1), core_request), CoreReply::Confirmed);
 }
 
-/// `naming.md` 17: one entry a connection, whatever it names; a batch replaces a batch.
+/// `naming.md` 17: one entry per connection, whatever its address; a batch replaces a batch.
 #[test]
 fn a_connection_has_one_entry_per_service() {
     let mut state = state();

@@ -265,7 +265,7 @@ fn intervals_adapt_within_their_bounds() {
     for (pace, before, outcome, took_ms, after) in table {
         assert_eq!(next_interval(pace, before, outcome, took_ms), after, "{before} {outcome:?}");
     }
-    // An instance that answers quickly is eventually checked once a second.
+    // An instance that responds quickly is eventually checked once a second.
     let mut bench = Fixture::new();
     bench.put("10.0.0.1", 80, true);
     let mut last_ms = 0;

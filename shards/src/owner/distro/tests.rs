@@ -20,7 +20,7 @@ fn now(tick_ms: u64) -> Now {
     Now { tick_ms, unix_ms: 1_000 + tick_ms }
 }
 
-/// A node of one core, with others beside it.
+/// A single-core node of a cluster.
 fn node() -> OwnerState {
     let mut owner = OwnerState::new(Core(0), CORES, 7, Rules::default());
     owner.replicate();
@@ -102,7 +102,7 @@ fn another_node_knows_what_is_published_and_what_is_not_any_more() {
     withdraw(&mut here, 1, 2);
     assert!(take(&mut there, changes(&mut here)).is_empty());
     assert_eq!(ports(&there, 1), [90]);
-    // What was taken over is not sent on.
+    // Changes received from a peer are not sent on.
     assert!(changes(&mut there).0.is_empty());
 }
 
@@ -142,7 +142,7 @@ fn the_clients_of_a_lost_node_are_forgotten_and_no_others() {
     assert_eq!(CORES.owner(&service(1)), Owner(Core(0)));
 }
 
-/// Asked before this core has heard that the node is gone.
+/// The purge arrives before this core knows that the node is gone.
 #[test]
 fn what_clients_publish_nowhere_else_has_not_moved() {
     let (mut here, mut there) = (node(), node());
@@ -185,7 +185,7 @@ fn a_subscriber_is_told_what_another_node_sends() {
     assert!(told, "{out:?}");
 }
 
-/// A client over HTTP sends its calls anywhere; one node carries them out.
+/// An HTTP client sends its calls to any node; only one node executes them.
 #[test]
 fn a_call_goes_to_the_node_that_is_responsible_and_its_answer_back() {
     let (mut here, mut there) = (node(), node());
@@ -240,7 +240,7 @@ fn what_a_client_registers_replaces_its_instance_of_the_last_run() {
     assert_eq!(ports(&now_there, 1), [80]);
 }
 
-/// A node dies, and another one judges its clients: their heartbeats go on.
+/// A node dies and another one takes over its clients, whose heartbeats continue.
 #[test]
 fn a_heartbeat_is_known_to_whoever_judges_the_client_next() {
     let (mut here, mut there) = (node(), node());

@@ -70,7 +70,7 @@ impl Fixture {
         Some(page_of(reply))
     }
 
-    /// What has happened since the last call: kind, port or name, cause or author.
+    /// The events since the last call: kind, port or name, cause or author.
     fn news(&mut self) -> Vec<(Kind, String, String)> {
         let Some(page) = self.read(Some(self.position)) else {
             let gone = self.owner.events().read(self.now, (SELF, READER), Inspection::EventsUnread);

@@ -1,5 +1,5 @@
-//! Ephemeral instances that ask to be checked over gRPC
-//! (`instance-availability.md`, "gRPC health checks").
+//! Ephemeral instances that opt in to gRPC health checks (`instance-availability.md`, "gRPC health
+//! checks").
 //!
 //! The node of their client checks them; other nodes get the result with the publication. An
 //! instance that fails is hidden, not removed: its client would not register it again.
@@ -19,7 +19,7 @@ use crate::wheel::Wheel;
 /// The address of an instance in its service.
 pub type Address = (Box<str>, i32);
 
-/// The addresses at which instances of a client of this node ask for checks.
+/// The addresses of a local client's instances that have opted in to checks.
 fn asking(service: &Service, publisher: ClientKey) -> Vec<Address> {
     if !is_own(publisher) {
         return Vec::new();
@@ -30,7 +30,7 @@ fn asking(service: &Service, publisher: ClientKey) -> Vec<Address> {
     hosts.map(|host| (host.ip().into(), host.port())).collect()
 }
 
-/// Whether the publication of a client of this node has instances that ask for checks.
+/// Whether a local client's publication has instances that have opted in.
 pub fn asks(publisher: ClientKey, publication: &Publication) -> bool {
     is_own(publisher) && publication.hosts().iter().any(|host| host.asks_for_checks())
 }
@@ -39,7 +39,7 @@ fn is_own(publisher: ClientKey) -> bool {
     !matches!(publisher, ClientKey::Remote { .. })
 }
 
-/// Whether any client of this node has an instance at this address that asks for checks.
+/// Whether any local client has an instance at this address that has opted in.
 fn is_asking(service: &Service, ip: &str, port: i32) -> bool {
     let asks = |host: &Host| host.asks_for_checks() && host.is_at(ip, port);
     let mut all = service.publishers.from(0);
@@ -57,8 +57,8 @@ impl HealthChecks {
         service.map_or_else(Vec::new, |service| asking(service, publisher))
     }
 
-    /// A client of this node publishes something else than before: ends checks of what is gone, and
-    /// begins those of what has come.
+    /// Updates the checks after a local client's publication has changed: ends those of removed
+    /// instances, and starts those of new ones.
     pub fn follow_asking(
         &mut self,
         now: Now,

@@ -173,7 +173,7 @@ fn a_cluster_says_how_and_whether_its_instances_are_asked() {
     assert!(
         matches!(&check.probe, Probe::Query(of) if (&*of.user, &*of.command) == ("me", "select 1"))
     );
-    // As older versions took it.
+    // A checker that older versions accepted.
     bench.cluster(r#"{"type":"MYSQL","user":"me"}"#);
     bench.owner.probed(bench.now, check.ticket, Outcome::Refused);
     assert_eq!(bench.asked(60_000), []);

@@ -1,6 +1,6 @@
-//! Which registration of an address counts, if several nodes have one of a client over HTTP: the
-//! latest, on every node. So a node may take over a client without asking, whatever the others
-//! think of its being there.
+//! Conflict resolution for HTTP clients: if several nodes have a registration of an address, the
+//! latest wins on every node. So a node may take over a client without coordination, even if the
+//! others consider that node down.
 
 use crate::distro::registration::Registration;
 use crate::distro::retention::{self, Retained};
@@ -15,7 +15,7 @@ use crate::naming::version::Flags;
 use crate::owner::context::Context;
 use crate::owner::heartbeats::Heartbeats;
 
-/// What clients over HTTP have registered at an address. Not searched in very large services.
+/// The registrations of HTTP clients at an address. Very large services are not searched.
 fn registrations<'a>(
     service: &'a Service,
     ip: &'a str,
@@ -32,7 +32,7 @@ fn registrations<'a>(
 }
 
 impl Heartbeats {
-    /// The registration of an address that is made now: later than all that are known of it.
+    /// A new registration of an address, later than all known ones.
     pub fn registration(
         &self,
         cx: &Context<'_>,
@@ -50,7 +50,7 @@ impl Heartbeats {
         self.registration_at(cx, distro.clock_ms(cx.now).max(next_ms.unwrap_or(0)), key, ip, port)
     }
 
-    /// One that any other counts more than, unless that is over.
+    /// A registration that loses to any other one that has not been removed.
     pub(super) fn first_registration(
         &self,
         cx: &Context<'_>,
@@ -62,7 +62,8 @@ impl Heartbeats {
         self.registration_at(cx, last.map_or(0, |last| last.at_ms() + 1), key, ip, port)
     }
 
-    /// One made at this time, or just after: once in a million another address has the same name.
+    /// A registration at this time or just after, to avoid a collision with another address (one in
+    /// a million).
     pub(super) fn registration_at(
         &self,
         cx: &Context<'_>,
@@ -80,9 +81,9 @@ impl Heartbeats {
         all.find(is_free).expect("more times than instances")
     }
 
-    /// An instance that lives by heartbeats and was last judged by another node, and the
-    /// registration with which this one takes it over. Its client need not register again: old Java
-    /// clients do so with what they had sent first, whatever came later.
+    /// A heartbeat instance that another node last owned, and the registration with which this node
+    /// takes it over. Its client need not register again: old Java clients would resend their first
+    /// data and lose later updates.
     pub(super) fn beating_elsewhere(
         &self,
         cx: &Context<'_>,
@@ -96,7 +97,7 @@ impl Heartbeats {
         let (of, _, host) = there.max_by_key(|(of, ..)| *of)?;
         let (ip, port) = (&address.ip, address.port);
         let registration = match of {
-            // Just later than what it repeats, and earlier than what the client registers next.
+            // Just after the registration that it copies, and before the client's next one.
             Some(of) => self.registration_at(cx, of.at_ms() + 1, key, ip, port),
             None => self.registration(cx, key, ip, port),
         };
@@ -112,8 +113,8 @@ impl Heartbeats {
         }
     }
 
-    /// Whether nothing later is known of the address than what a client of another node has
-    /// registered. What is earlier is to be ended then, by [`Self::end_earlier`].
+    /// Whether a remote client's registration is the latest one known for its address. If so, the
+    /// caller removes earlier ones with [`Self::remove_earlier`].
     pub fn is_latest(
         &mut self,
         cx: &mut Context<'_>,
@@ -136,7 +137,7 @@ impl Heartbeats {
         if let Some(at) = self.table.find(id, ip, port)
             && self.table.registered(at) > registration
         {
-            // It may have been registered again without a change, of which others do not know.
+            // It may have been registered again unchanged, which peers do not know.
             self.rename(cx, id, at);
             return false;
         }
@@ -150,7 +151,7 @@ impl Heartbeats {
         known.all(|(at, other, of)| at <= Some(registration) || is_copy(other, of))
     }
 
-    /// A client has registered: ends earlier registrations of its address.
+    /// A client has registered: removes earlier registrations of its address.
     pub fn replace_earlier(&mut self, cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
         let Some(service) = cx.services.look(id).filter(|_| cx.services.exchange().is_some())
         else {
@@ -160,7 +161,7 @@ impl Heartbeats {
         let (ip, port) = (host.ip().to_owned(), host.port());
         match Registration::of(client) {
             Some(registration) => self.end_earlier(cx, id, (&ip, port), registration),
-            // An older version does not say when. So it counts whose client it is.
+            // Older versions send no registration time, so the responsible node wins.
             None if client.beats() => {
                 let members = cx.env.members.as_ref();
                 if members.is_some_and(|members| members.other(&ip, port).is_some()) {
@@ -171,7 +172,7 @@ impl Heartbeats {
         }
     }
 
-    /// Ends what was registered at an address before this.
+    /// Removes the registrations of an address that are earlier than `than`.
     pub(super) fn end_earlier(
         &mut self,
         cx: &mut Context<'_>,
@@ -192,7 +193,7 @@ impl Heartbeats {
         }
     }
 
-    /// Whatever was registered at an address up to this is over.
+    /// Removes all registrations of an address up to `end`, and records a tombstone.
     pub fn end(
         &mut self,
         cx: &mut Context<'_>,
@@ -209,7 +210,8 @@ impl Heartbeats {
         }
     }
 
-    /// An instance has missed its heartbeats: tells the other nodes that it has not moved.
+    /// An instance has missed its heartbeats: sends a tombstone, so that peers do not assume it
+    /// moved.
     pub(super) fn tell_end(&mut self, cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
         let Some((distro, service)) = cx.services.exchange_with(id) else {
             return;
@@ -220,8 +222,8 @@ impl Heartbeats {
         }
     }
 
-    /// Another node has an instance of one of its clients no more. If nobody has said that it is
-    /// over, its client has moved, and stays until it is heard where it is.
+    /// A peer has dropped an instance of one of its clients. Without a tombstone the client has
+    /// moved, so the instance stays listed until its new node reports it.
     pub fn lose(&mut self, cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
         let Some(service) = cx.services.look(id) else { return };
         let (ClientKey::Remote { core, slot, generation, .. }, Some(_)) =
@@ -231,7 +233,7 @@ impl Heartbeats {
         };
         let moving = ClientKey::Remote { peer: Peer::MOVING, core, slot, generation };
         let Some((version, _)) = service.publishers.versioned(client) else { return };
-        // In a large service it would not be found when its client is heard elsewhere.
+        // In a large service it would not be found when its new node reports it.
         let is_large = service.publishers.len() > REPLACED_SEARCHED_MAX;
         let has_room = cx.services.exchange().is_some() && self.endings.has_room();
         if is_large || !has_room || service.publishers.get(moving).is_some() {
@@ -241,7 +243,7 @@ impl Heartbeats {
         cx.services.rename_remote(id, client, moving, version);
     }
 
-    /// Ends what was not heard of elsewhere in time.
+    /// Removes moving instances that no node has reported in time.
     pub fn end_moves(&mut self, cx: &mut Context<'_>) {
         let (now, conditions) = (cx.now, cx.env.reachability.conditions);
         let has_expired = |since_ms| {
@@ -255,7 +257,7 @@ impl Heartbeats {
         }
     }
 
-    /// Another node has this instance now.
+    /// Removes a local instance that another node has taken over.
     fn leave(&mut self, cx: &mut Context<'_>, id: ServiceId, ip: &str, port: i32) {
         let Some(at) = self.table.find(id, ip, port) else { return };
         let publisher = self.table.publisher(at);
@@ -263,7 +265,7 @@ impl Heartbeats {
         cx.take(id, publisher, Cause::Node);
     }
 
-    /// Names a client by its last registration, and tells the other nodes.
+    /// Rekeys a client by its latest registration, and replicates that.
     pub(super) fn rename(&mut self, cx: &mut Context<'_>, id: ServiceId, at: u32) {
         let before = self.table.publisher(at);
         cx.services.rename(id, before, self.table.rename(at));

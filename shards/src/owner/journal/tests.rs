@@ -79,7 +79,7 @@ fn who_falls_behind_is_told_and_goes_on_at_the_end() {
     let second = Position { number: start.number + 1, ..start };
     let page = read(&mut journal, after(second)).expect("an answer");
     assert_eq!((page.is_lost, page.events.len()), (false, INSPECTION_ROWS_MAX));
-    // Another run, another node, a position that never was.
+    // Positions from another run or node, or that never existed.
     for strange in [Position { journal: 2, number: 1 }, Position { number: u64::MAX, ..start }] {
         assert!(read(&mut journal, after(strange)).expect("an answer").is_lost, "{strange:?}");
     }

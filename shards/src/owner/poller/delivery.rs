@@ -100,8 +100,8 @@ impl Pollers {
     }
 }
 
-/// Whether a polling client may read a service. Checked for each datagram, since rights can change
-/// between two polls.
+/// Whether a polling client may read a service. Checked for each datagram, since permissions can
+/// change between two polls.
 fn may_read(tables: &Tables, user: Option<&Subject>, service: &Service) -> bool {
     let Some(user) = user else { return true };
     tables.identities().now().decide(user, Action::Read, &of_service(&service.key)).is_ok()

@@ -49,7 +49,7 @@ impl Fixture {
         self.owner.handle(self.now, SELF, CoreRequest::Withdraw { waiter: client, service: key() });
     }
 
-    /// The checks that start within this time, up to the first that do.
+    /// The first checks that start within this time.
     fn asked(&mut self, within_ms: u64) -> Vec<Check> {
         let end_ms = self.now.tick_ms + within_ms;
         while self.now.tick_ms < end_ms {
@@ -70,7 +70,7 @@ impl Fixture {
         Vec::new()
     }
 
-    /// The next check has this outcome. Returns how long it took to come, ms.
+    /// Completes the next check with this outcome. Returns the time until it started, ms.
     fn found(&mut self, outcome: Outcome) -> u64 {
         let before_ms = self.now.tick_ms;
         let checks = self.asked(30_000);

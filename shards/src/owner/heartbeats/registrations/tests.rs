@@ -24,7 +24,7 @@ fn service() -> ServiceKey {
     ServiceKey::from_valid("public", "g", "orders")
 }
 
-/// A node of one core that knows of no other one, and so judges all clients itself.
+/// A single-core node that knows no peers, and so owns all clients.
 fn node(own: u64) -> OwnerState {
     let mut owner = OwnerState::new(Core(0), Map { cores: 1 }, own, Rules::default());
     owner.replicate();
@@ -37,7 +37,7 @@ fn ask(owner: &mut OwnerState, at_ms: u64, request: Request) -> Option<CoreReply
     owner.distro(now(at_ms), Core(0), waiter, request, &mut Vec::new())
 }
 
-/// A host of the client's address, with a word that tells its registrations apart.
+/// A host at the client's address, with a label that distinguishes its registrations.
 fn host(word: &str) -> Host {
     let cluster_name = Some(word.to_owned().into());
     let instance = Instance { ip: Some(IP.into()), port: 80, cluster_name, ..Instance::default() };
@@ -64,7 +64,7 @@ fn deregister(owner: &mut OwnerState, at_ms: u64) {
     assert_eq!(owner.open(now(at_ms), call), Answer::Done);
 }
 
-/// What a node has to tell the others since it was last asked.
+/// A node's changes since the last call.
 fn news(owner: &mut OwnerState, at_ms: u64) -> Items {
     assert!(ask(owner, at_ms, Request::Compare).is_some());
     assert!(ask(owner, at_ms, Request::Changes).is_none());
@@ -99,7 +99,7 @@ fn three() -> [OwnerState; 3] {
     nodes
 }
 
-/// Each node tells all others what it has to tell, in this order, until all is told.
+/// Each node sends its changes to all others, in this order, until none are left.
 fn exchange(nodes: &mut [OwnerState; 3], at_ms: u64, order: [usize; 3]) {
     for _ in 0..4 {
         for from in order {
@@ -113,8 +113,8 @@ fn exchange(nodes: &mut [OwnerState; 3], at_ms: u64, order: [usize; 3]) {
 
 const ORDERS: [[usize; 3]; 6] = [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]];
 
-/// The node that has an instance registers it again, while a late heartbeat reaches a node that
-/// does not hear it and takes the client over with what it knows.
+/// The owner of an instance registers it again, while a late heartbeat reaches a node that has not
+/// seen this and takes the client over with stale data.
 #[test]
 fn a_late_heartbeat_brings_nothing_older_back() {
     for order in ORDERS {
@@ -130,8 +130,8 @@ fn a_late_heartbeat_brings_nothing_older_back() {
     }
 }
 
-/// The first node's clock is an hour ahead. The last one has heard of its time, and not yet of the
-/// registration there.
+/// The first node's clock is an hour ahead. The last node has seen its clock, but not yet its
+/// registration.
 #[test]
 fn the_latest_counts_though_clocks_disagree() {
     let mut nodes = [node(1), node(2), node(3)];
@@ -169,8 +169,8 @@ fn a_late_heartbeat_brings_back_nothing_that_was_deregistered() {
     }
 }
 
-/// The third node hears from the first one that it has the instance no more, before it hears from
-/// the second one where it is.
+/// The third node learns that the first has dropped the instance before it learns that the second
+/// has it.
 #[test]
 fn an_instance_that_moves_is_shown_all_the_time() {
     let mut nodes = three();
@@ -201,7 +201,7 @@ fn an_instance_without_heartbeats_ends_everywhere_at_once() {
     assert!(nodes.iter().all(|node| words(node).is_empty()));
 }
 
-/// Older versions do not name clients by the time of their registration.
+/// Older versions do not key clients by their registration time.
 #[test]
 fn an_older_node_has_what_it_is_responsible_for() {
     let client = Origin { core: ClientKey::HEARTBEATS, slot: 7, generation: 9 };
