@@ -1,10 +1,10 @@
-//! Simulation of a whole node from one seed: its shards, the lanes between them, its clients, and
+//! Simulation of a whole node from one seed: its shards, the queues between them, its clients, and
 //! faults.
 //!
-//! [`run`] lets clients act while lanes are slow and full and cores stall; clients stop reading, do
-//! not acknowledge, disconnect and reconnect. Then all faults end, and the [`oracle`] compares what
-//! every client last received with the expected state ([`shadow`]). The same seed always gives the
-//! same run.
+//! [`run`] lets clients act while queues are slow and full and cores stall; clients stop reading,
+//! do not acknowledge, disconnect and reconnect. Then all faults end, and the [`oracle`] compares
+//! what every client last received with the expected state ([`shadow`]). The same seed always gives
+//! the same run.
 //!
 //! [`cluster`] runs several nodes in the same way, joined by links that fail.
 

@@ -50,7 +50,7 @@ impl Instance {
         format!("{}:{}:{}", self.ip, self.port, self.cluster)
     }
 
-    /// The instance as requests have it.
+    /// The instance in its wire format.
     pub fn wire(&self) -> wire::Instance<'static> {
         wire::Instance {
             ip: Some(self.ip.clone().into()),

@@ -1,10 +1,9 @@
 //! Simulation of a whole cluster from one seed: its nodes with their cores, the links between them,
 //! clients that move from node to node, and faults.
 //!
-//! [`run`] lets nodes crash, restart and stand still, cuts links, loses and delays what is on them,
-//! and sets clocks. Then all faults end, and each node must show what the clients publish. What
-//! nodes decide about each other is the code that the server runs too
-//! ([`Peers`](crate::distro::peers::Peers)).
+//! [`run`] lets nodes crash, restart and stall, cuts links, loses and delays messages, and changes
+//! clocks. Then all faults end, and each node must list what the clients publish. Nodes track each
+//! other with the same code as the server ([`Peers`](crate::distro::peers::Peers)).
 
 pub mod assess;
 pub mod beats;
@@ -49,7 +48,8 @@ pub struct Summary {
     pub link_messages: u64,
     pub broken_links: u64,
     pub switches: u64,
-    /// Services whose removal waited, because they would have lost too much with a node.
+    /// Services whose removal was delayed, because they would have lost too many instances with a
+    /// node.
     pub spared: u64,
     pub lists: u64,
     pub registrations: u64,

@@ -193,7 +193,7 @@ impl Log {
     }
 }
 
-/// The content in the response to a query: `None` if it was refused, `Some(None)` if there is no
+/// The content in the response to a query: `None` if it was rejected, `Some(None)` if there is no
 /// config.
 fn content(read: &Read) -> Option<Option<String>> {
     let absent = read.kind == "ConfigQueryResponse" && read.error_code() == 300;
@@ -285,7 +285,7 @@ pub fn answered(online: &mut Online, op: &Op, read: &Read) -> Vec<Op> {
     let heard = &mut online.heard;
     let absent = matches!(op, Op::ConfigQuery(..)) && content(read).is_some();
     if !read.success() && !absent {
-        // The request was refused, so the client repeats it.
+        // The request was rejected, so the client retries it.
         return match op {
             Op::ConfigListen(..) | Op::ConfigQuery(..) | Op::ConfigUnlisten(..) => vec![op.clone()],
             _ => Vec::new(),

@@ -90,7 +90,7 @@ impl World {
         }
     }
 
-    /// Handles a response to the probe. A refused query is repeated.
+    /// Handles a response to the probe. A rejected query is retried.
     pub(super) fn probe_answered(&mut self, stream: u32, read: &Read) {
         if self.probing == Some(stream) {
             if read.success()

@@ -33,7 +33,7 @@ pub struct Faults {
     pub ack_ms_max: u64,
     /// Share of requests that are about configs.
     pub configs: u64,
-    /// Maximum delay from a proposal to its batch, and the probability that it is refused.
+    /// Maximum delay from a proposal to its batch, and the probability that it is rejected.
     pub log_ms_max: u64,
     pub log_refuses: u64,
     /// Probability that the store is reopened after a batch.
@@ -127,7 +127,7 @@ impl Faults {
         }
     }
 
-    /// Ends all faults. Lanes and delays stay as they are.
+    /// Ends all faults. Queue sizes and delays stay as they are.
     pub fn heal(&mut self) {
         self.stall_per_myriad = 0;
         self.mute = 0;

@@ -1,5 +1,5 @@
-//! Messages between cores: bounded lanes with delays. Each lane keeps its order; there is no order
-//! between lanes.
+//! Messages between cores: bounded queues with delays. Each queue keeps its order; there is no
+//! order between queues.
 
 use crate::key::{Core, Map};
 use crate::limits::LaneLimits;
@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 /// The node and core of a shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
-    /// Always 0: each node has lanes of its own.
+    /// Always 0: each node has its own queues.
     pub node: u16,
     pub core: Core,
 }
@@ -31,19 +31,19 @@ impl Parcel {
         }
     }
 
-    /// Changes use the same lane as responses, but have a limit of their own.
+    /// Changes use the same queue as responses, but have a limit of their own.
     fn is_change(&self) -> bool {
         matches!(self, Parcel::CoreReply(core_reply) if !core_reply.is_answer())
     }
 }
 
-/// Two lanes for each ordered pair of places: one for requests, one for responses and changes.
+/// Two queues for each ordered pair of shards: one for requests, one for responses and changes.
 #[derive(Debug)]
 pub struct Net {
     limits: LaneLimits,
     /// Cores of one node.
     cores: usize,
-    /// Grouped by destination, then by source; two lanes for each source.
+    /// Grouped by destination, then by source; two queues for each source.
     lanes: Vec<Lane>,
     /// Number of messages sent.
     pub carried: u64,
@@ -64,12 +64,12 @@ impl Net {
         Self { limits, cores, lanes, carried: 0 }
     }
 
-    /// The index of a place.
+    /// The index of a shard.
     fn number(&self, place: Place) -> usize {
         usize::from(place.node) * self.cores + usize::from(place.core.0)
     }
 
-    /// The lanes to a place.
+    /// The queues to a shard.
     fn lanes_to(&self, place: Place) -> &[Lane] {
         &self.lanes[self.number(place) * self.cores * 2..][..self.cores * 2]
     }
@@ -79,7 +79,7 @@ impl Net {
     }
 
     /// Sends a message and returns its arrival time. An overflow is an error: the sender must only
-    /// send what the lane has room for.
+    /// send what fits into the queue.
     pub fn send(
         &mut self,
         from: Place,
@@ -101,12 +101,12 @@ impl Net {
         Ok(lane.last_ms)
     }
 
-    /// How many changes the lane to `to` has room for.
+    /// How many changes fit into the queue to `to`.
     pub fn room_for_changes(&self, from: Place, to: Place) -> usize {
         self.limits.changes_max - self.lanes[self.at(from, to, false)].changes
     }
 
-    /// Takes a message that has arrived at `to`, from a random lane.
+    /// Takes a message that has arrived at `to`, from a random queue.
     pub fn take(&mut self, to: Place, now_ms: u64, random: &mut Random) -> Option<(Place, Parcel)> {
         let arrived = |lane: &Lane| lane.parcels.front().is_some_and(|parcel| parcel.0 <= now_ms);
         let count = self.lanes_to(to).iter().filter(|lane| arrived(lane)).count();

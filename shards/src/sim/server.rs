@@ -52,7 +52,7 @@ pub enum Input {
         ticket: u32,
         call: Call,
     },
-    /// Only on the Raft core, like the next one.
+    /// Only on the Raft core, like `Proposed`.
     Settled {
         changes: Arc<[Change]>,
         slots: Arc<[u32]>,

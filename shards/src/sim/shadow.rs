@@ -19,7 +19,7 @@ pub struct Expected {
 }
 
 impl Expected {
-    /// Applies a request that was answered with success.
+    /// Applies a request that got a successful response.
     pub fn apply(&mut self, op: &Op) {
         match op {
             Op::Register(service, instance) => {

@@ -1,4 +1,4 @@
-//! Clients over HTTP. They have no connection, and send each call to any node.
+//! HTTP clients. They have no connection, and send each call to any node.
 
 use crate::key::ServiceKey;
 use crate::message::answer::Answer;
@@ -7,17 +7,17 @@ use crate::sim::client::Instance;
 use crate::sim::cluster::events::{Event, Life};
 use crate::sim::cluster::world::World;
 
-/// Interval of heartbeats, and of repeating a call that has failed, ms.
+/// Interval of heartbeats, and of retrying a failed call, ms.
 const BEAT_MS: u64 = 5_000;
 const AGAIN_MS: u64 = 500;
 
 /// How late a heartbeat may arrive, ms.
 const LATE_MS_MAX: u64 = 4_000;
 
-/// A registration that was not answered may still be carried out within this time, ms.
+/// A registration without a response may still be executed within this time, ms.
 const OPEN_MS: u64 = 30_000;
 
-/// What an instance is changed to, one after the other.
+/// The clusters that an instance is changed to, in order.
 const CLUSTERS: [&str; 10] = ["DEFAULT", "c1", "c2", "c3", "c4", "c5", "c6", "c7", "c8", "c9"];
 
 #[derive(Debug)]
@@ -26,21 +26,21 @@ pub struct Beater {
     pub instance: Instance,
     /// The host to which it sends its calls until one fails, as the Python SDK does.
     pub prefers: Option<usize>,
-    /// Whether it wants to be registered, and whether it is, as it was told.
+    /// Whether it wants to be registered, and whether it is, according to the last response.
     pub is_wanted: bool,
     pub is_there: bool,
-    /// What it publishes as a node has confirmed.
+    /// The instance that a node has confirmed.
     confirmed: Option<String>,
     call: u64,
     /// The host of its last call, and how many other hosts it has tried with that call.
     attempt: (usize, usize),
-    /// The last call was answered.
+    /// The last call got a response.
     is_answered: bool,
-    /// How often it has registered something else.
+    /// How often it has changed its instance.
     changes: usize,
-    /// Until then it registers nothing else.
+    /// It does not change its instance before this time.
     settles_ms: u64,
-    /// By then all nodes know what it has registered last.
+    /// By this time all nodes know its last registration.
     pub known_ms: u64,
 }
 
@@ -64,7 +64,7 @@ impl Beater {
         }
     }
 
-    /// Registers the same address with something else. What that was is unique in the run.
+    /// Registers the same address in another cluster, so that each version is unique in the run.
     fn change(&mut self) {
         if let Some(cluster) = CLUSTERS.get(self.changes + 1) {
             self.changes += 1;
@@ -73,7 +73,7 @@ impl Beater {
         }
     }
 
-    /// Its next call; `None` if there is nothing to say.
+    /// Its next call; `None` if it has nothing to send.
     fn next(&self) -> Option<Call> {
         let name = Name {
             namespace: self.service.namespace().to_owned(),
@@ -168,10 +168,10 @@ impl World {
         }
         match answer {
             Answer::Done => of.is_there = of.is_wanted,
-            // It may be that all nodes have forgotten it.
+            // All nodes may have dropped it.
             Answer::UnknownInstance => of.is_there = false,
             Answer::Beaten { .. } => {}
-            // A call that was handed over may still be carried out.
+            // A forwarded call may still be executed.
             _ => return self.fail_over(beater),
         }
         of.is_answered = true;

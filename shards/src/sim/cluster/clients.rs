@@ -1,5 +1,5 @@
-//! Clients with a connection. Like SDKs they keep what they publish and follow, and repeat it on
-//! the next node when they lose theirs.
+//! Clients with a connection. Like SDKs they remember their registrations and subscriptions, and
+//! redo them on the next node when they lose theirs.
 
 use crate::key::{Core, ServiceKey};
 use crate::sim::client::{Instance, Online, Op, Reaction, Wire};
@@ -30,22 +30,22 @@ pub struct Client {
     asked_ms: u64,
     pub wants: BTreeMap<ServiceKey, Instance>,
     pub follows: BTreeSet<ServiceKey>,
-    /// What it publishes as a node has confirmed, by service.
+    /// The instances that a node has confirmed, by service.
     confirmed: BTreeMap<ServiceKey, String>,
     /// The last list of each service that has arrived, on any node.
     arrived: BTreeMap<ServiceKey, List>,
-    /// What its listeners were told. As in Java, they hear nothing of a list whose revision is
-    /// lower than that of the one before.
+    /// What its listeners last received. As in Java, they are not notified of a list with a lower
+    /// revision than the previous one.
     pub told: BTreeMap<ServiceKey, BTreeSet<String>>,
 }
 
 impl Client {
-    /// One that always connects to this node, and follows these services.
+    /// A client that always connects to this node, and subscribes to these services.
     pub fn watching(host: usize, follows: BTreeSet<ServiceKey>) -> Self {
         Self { watches: Some(host), follows, ..Self::default() }
     }
 
-    /// Follows a service. If it was followed just before, its list may be there.
+    /// Subscribes to a service. If it was subscribed just before, its list may still be cached.
     fn follow(&mut self, service: ServiceKey) {
         let seen = self.online.as_ref().and_then(|online| online.seen.get(&service));
         if let Some(list) = seen.map(|seen| seen.list.clone()) {
@@ -62,7 +62,7 @@ impl Client {
         self.arrived.insert(service.clone(), list);
     }
 
-    /// The next request that brings the node what it lacks.
+    /// The next request that brings the node in line with what the client wants.
     fn next_op(&self, now_ms: u64) -> Option<Op> {
         let online = self.online.as_ref()?;
         let is_asked = |service: &ServiceKey| {
@@ -114,7 +114,7 @@ impl World {
         }
     }
 
-    /// A client publishes or follows something else.
+    /// A client changes its registrations or subscriptions.
     fn change_mind(&mut self, client: usize) {
         let service = self.random.pick(&self.services);
         match self.random.below(100) {
@@ -218,7 +218,7 @@ impl World {
         }
     }
 
-    /// A client has no connection any more.
+    /// A client has lost its connection.
     pub(super) fn lose(&mut self, client: usize) {
         let now_ms = self.clock.now_ms;
         let of = &mut self.clients[client];

@@ -96,7 +96,7 @@ impl World {
         self.clock.at(at_ms, Event::Packet { at, connection, packet });
     }
 
-    /// The process for which a packet was meant has ended.
+    /// The process that a packet was sent to has exited.
     pub(super) fn reset_link(&mut self, connection: Connection, packet: &Packet) {
         match packet {
             Packet::Request => self.transmit(connection, Packet::Rejected),

@@ -1,4 +1,4 @@
-//! What happens in a simulated cluster.
+//! The events of a simulated cluster.
 
 use crate::distro::item::Run;
 use crate::distro::peers::{Caller, PeerIdentity};
@@ -10,22 +10,23 @@ use crate::sim::cluster::node::Asked;
 use crate::sim::server::Input;
 use bytes::Bytes;
 
-/// Events for a run of a node name its host and life. They are dropped if it has ended.
+/// Events for a run of a node carry its host and incarnation. They are dropped if that run has
+/// ended.
 #[derive(Debug)]
 pub enum Event {
     /// A core has a turn.
     Turn { at: Life, core: Core },
     /// An input arrives at a core.
     Input { at: Life, core: Core, input: Input },
-    /// The node looks after the others.
+    /// The node's periodic peer maintenance.
     Tick { at: Life },
-    /// It writes its file.
+    /// The node saves its instances file.
     Save { at: Life },
-    /// It asks a core again that was busy.
+    /// The node retries a request to a core that was busy.
     Ask { at: Life, asked: Asked },
-    /// It has stopped, and its process ends.
+    /// The node has stopped, and its process exits.
     End { at: Life },
-    /// A call of a client over HTTP arrives.
+    /// A call of an HTTP client arrives.
     Call { at: Life, beater: usize, number: u64, call: Call },
     /// A message of another node arrives.
     Arrive { at: Life, from: Caller, call: u64, letter: Letter },
@@ -33,9 +34,9 @@ pub enum Event {
     Packet { at: Life, connection: Connection, packet: Packet },
     /// A connection of another node has ended.
     Left { at: Life, run: Run, connection: u64 },
-    /// A call to another node is answered.
+    /// The response to a call to another node arrives.
     Answered { at: Life, call: u64, answer: Reply },
-    /// It is given up.
+    /// A call to another node fails without a response.
     GivenUp { at: Life, call: u64 },
     /// A node is started.
     Start { host: usize },
@@ -49,7 +50,7 @@ pub enum Event {
     Switch(usize),
     /// A client registers and subscribes again.
     Redo(usize),
-    /// A client over HTTP sends its next call.
+    /// An HTTP client sends its next call.
     Beat(usize),
     /// A message arrives at a client, if it still has that connection.
     Deliver { client: usize, session: u64, wire: Wire },
@@ -70,16 +71,16 @@ pub enum Letter {
     Call(Bytes),
 }
 
-/// Its answer.
+/// The response to a [`PeerRequest`].
 #[derive(Debug)]
 pub enum Reply {
     PeerIdentity(PeerIdentity),
-    /// And the life that has given it.
+    /// With the incarnation of the responding node.
     Changes(Bytes, u64),
     Call(Bytes),
 }
 
-/// What a node waits for.
+/// The response that a node waits for.
 #[derive(Debug, Clone, Copy)]
 pub enum Wanted {
     Greet { feed: u32 },

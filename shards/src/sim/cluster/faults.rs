@@ -9,7 +9,7 @@ pub struct Faults {
     /// The cores of each node.
     pub cores: Vec<u16>,
     pub clients: u64,
-    /// Clients over HTTP, which send heartbeats to any node.
+    /// HTTP clients, which send heartbeats to any node.
     pub beaters: u64,
     pub services: u64,
     /// How long clients act before all faults end.
@@ -22,8 +22,8 @@ pub struct Faults {
     pub link_ms_max: u64,
     /// Probability that a message between nodes is lost, with its connection, in 1/10,000.
     pub loss_per_myriad: u64,
-    /// The clocks of all nodes agree. Without that, only nodes that hear each other know which of
-    /// two registrations is the later one.
+    /// The clocks of all nodes agree. Otherwise only nodes that are in contact can order two
+    /// registrations.
     pub clocks_agree: bool,
     /// Faults leave time for clients to come back. Then no list may be emptied.
     pub is_calm: bool,
@@ -36,13 +36,14 @@ pub struct Faults {
 pub enum Fault {
     /// It is killed, and started again after this time.
     Kill { down_ms: u64 },
-    /// It is stopped in order, and started again.
+    /// It is stopped gracefully, and started again.
     Stop,
     /// It redirects its clients.
     Redirect,
     /// It does not run for this time.
     Stall { ms: u64 },
-    /// For this time nothing it sends arrives at other nodes, or nothing they send at it, or both.
+    /// For this time its outgoing messages to other nodes are dropped, or its incoming ones, or
+    /// both.
     Cut { sends: bool, hears: bool, ms: u64 },
     /// For this time its core links that carry this slot are cut; everything else works.
     CutLinks { slot: u16, ms: u64 },

@@ -1,11 +1,11 @@
-//! A host: what stays when its node ends.
+//! A host: the state that survives a restart of its node.
 
 use crate::distro::item::{Items, Run};
 use crate::settings::PlantedBug;
 use crate::sim::cluster::node::Node;
 use crate::sim::random::Random;
 
-/// Revisions that a node leaves out after a crash: its file is written ahead.
+/// Revisions that a node skips after a crash, because its file reserves them ahead.
 const REVISIONS_AHEAD: u64 = 240_000;
 
 pub struct Host {
@@ -46,7 +46,7 @@ impl Host {
         self.node.insert(node)
     }
 
-    /// The node ends without a word.
+    /// The node crashes.
     pub fn end(&mut self, random: &mut Random) -> Option<Node> {
         let node = self.node.take()?;
         let shown = node.servers.iter().map(|server| server.shard.highest_revision()).max();

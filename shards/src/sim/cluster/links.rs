@@ -16,18 +16,19 @@ pub struct Link {
     incarnation: u64,
     /// Nothing arrives until this time.
     pub cut_until_ms: u64,
-    /// The same, but only on the core links that carry any of these slots.
+    /// Like `cut_until_ms`, but only for the core links that carry any of these slots.
     pub cut_slots: Option<(SlotRange, u64)>,
-    /// When the last message arrives that is on its way.
+    /// When the last message in flight arrives.
     last_ms: u64,
 }
 
-/// What becomes of a message.
+/// The outcome of sending a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fate {
     /// It arrives then.
     Arrives { at_ms: u64 },
-    /// The sender is told then that the connection is broken; the message arrives late, if at all.
+    /// The sender detects the broken connection at `detected_ms`; the message arrives late, if at
+    /// all.
     Lost { told_ms: u64, late_ms: Option<u64> },
 }
 
@@ -41,7 +42,7 @@ impl Link {
         self.connection
     }
 
-    /// The connection breaks. Returns its number, and when the other node is told.
+    /// Breaks the connection. Returns its number, and when the other node detects that.
     pub fn end(&mut self, now_ms: u64) -> Option<(u64, u64)> {
         let connection = std::mem::take(&mut self.connection);
         let silence_ms = if self.is_cut(now_ms) { SILENCE_MS } else { 0 };

@@ -48,7 +48,7 @@ impl World {
 
     fn set_up_providers(&mut self) {
         self.summary.nodes = self.hosts.len() as u64;
-        // Clients do only what this file tells them.
+        // Clients take no random actions.
         self.healed = true;
         let services = self.services.clone();
         let (connected, beating) = services.split_at(self.clients.len());

@@ -1,4 +1,4 @@
-//! One run of a simulated node: its cores, the lanes between them, and its side of the links.
+//! One run of a simulated node: its cores, the queues between them, and its side of the links.
 
 use crate::distro::assessment::Assessment;
 use crate::distro::item::{Items, Run};
@@ -29,12 +29,12 @@ const TURN_PUSHES: usize = 64;
 /// Maximum delay of a message between cores, ms.
 const LANE_MS_MAX: u64 = 1;
 
-/// How far a node has come.
+/// The lifecycle phase of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
     /// It reads the instances of its last run.
     Loads,
-    /// It waits for what the others know, since this time.
+    /// It waits for the initial sync from its peers, since this time.
     TakesOver {
         since_ms: u64,
     },
@@ -44,22 +44,22 @@ pub enum Phase {
     Stops,
 }
 
-/// Who waits for the answer to a call.
+/// The caller that waits for the result of a call.
 #[derive(Debug)]
 pub enum Asked {
-    /// What the node does about others.
+    /// A job of the node's peer management.
     Job { job: u32, core: Core, request: Request },
     /// The task of a core link.
     Link { connection: Connection, core: Core, request: Request },
-    /// The node's own file.
+    /// A task on the node's instances file.
     Chore { core: Core, request: Request },
-    /// A client over HTTP, and the number of its call.
+    /// An HTTP client, and the number of its call.
     Beater(usize, u64),
     /// The redirect of a core's clients.
     Redirect,
 }
 
-/// Requests to the cores, one after the other.
+/// A sequence of requests to the cores.
 #[derive(Debug, Default)]
 pub struct Chore {
     pub steps: VecDeque<(Core, Request)>,
@@ -87,7 +87,7 @@ pub struct Node {
     pub last_run: Option<Departure>,
     /// When it began to serve.
     pub serves_ms: u64,
-    /// The part of them that is being dropped, or was last.
+    /// The scope of the current or last purge of those instances.
     cleared: Part,
     pub asked: BTreeMap<u32, Asked>,
     last_ticket: u32,
@@ -97,7 +97,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// `revision`: the highest one that the last run may have shown.
+    /// `revision`: the highest one that the last run may have served.
     pub fn new(
         run: Run,
         cores: u16,
@@ -154,7 +154,7 @@ impl Node {
         self.wakes.push((core, now_ms));
     }
 
-    /// Asks the cores as the server's tasks do: through the last one, or a link's own.
+    /// Sends a call as the server's tasks do: through the last core, or a link's own.
     pub fn ask(&mut self, asked: Asked, call: Call, now_ms: u64) {
         self.last_ticket += 1;
         let ticket = self.last_ticket;
@@ -163,7 +163,7 @@ impl Node {
         self.put(core, Input::Open { ticket, call }, now_ms);
     }
 
-    /// Begins to show the instances of the last run. False if there are none.
+    /// Begins to load the instances of the last run. False if there are none.
     pub fn load(&mut self, pages: Vec<Items>, now_ms: u64) -> bool {
         let mut chore = Chore::default();
         let peer = Peer::EARLIER;
@@ -198,7 +198,7 @@ impl Node {
         }
     }
 
-    /// Begins to drop a part of the instances of the last run.
+    /// Begins to purge the instances of the last run within `scope`.
     pub fn clear(&mut self, part: Part, now_ms: u64) {
         self.cleared = part;
         let forget = Request::Forget { peer: Peer::EARLIER, from: 0, part };
@@ -224,7 +224,7 @@ impl Node {
         }
     }
 
-    /// A core has replied. Returns the chore if that was its end.
+    /// A core has replied. Returns the task if it is complete.
     pub fn chore_replied(&mut self, core: Core, reply: Reply, now_ms: u64) -> Option<Chore> {
         let chore = self.chore.as_mut()?;
         match reply {

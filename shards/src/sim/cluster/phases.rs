@@ -1,4 +1,4 @@
-//! The phases of a run: faults, recovery, rest, a last change. And what must hold at the end.
+//! The phases of a run: faults, recovery, rest, a last change; and the final invariants.
 
 use crate::distro::link::SlotRange;
 use crate::key::{Core, ServiceKey};
@@ -12,7 +12,7 @@ use crate::sim::cluster::world::World;
 use crate::sim::server::Input;
 use std::collections::BTreeSet;
 
-/// By then nodes no longer show what they have kept from their last runs, ms.
+/// By then nodes no longer list instances retained from their last runs, ms.
 const REST_MS: u64 = 16_000;
 
 /// By then all nodes are up, what nodes and clients have left behind is dropped, and digests were
@@ -36,7 +36,7 @@ const NOTICED_MS_MAX: u64 = 6_000;
 /// Nodes compare digests in this time after a fault, and repair what differs, ms.
 const REPAIRED_MS: u64 = 10_000;
 
-/// What a node has been told within this time may not be in its file yet, ms.
+/// Changes that a node received within this time may not be in its file yet, ms.
 const UNSAVED_MS: u64 = 1_500;
 
 impl World {
@@ -86,7 +86,7 @@ impl World {
         }
     }
 
-    /// The same without a fault between.
+    /// Like [`Self::spread_ms`], but without faults.
     pub(super) fn lag_ms(&self) -> u64 {
         200 + 4 * self.faults.link_ms_max
     }
@@ -123,8 +123,8 @@ impl World {
             }
             Fault::Redirect => self.redirect(host),
             Fault::Stop => self.stop(host),
-            // A pause neither ends early nor grows: what waits for its end would be overtaken by
-            // what comes later.
+            // A stall is neither shortened nor extended: later events would overtake those that
+            // wait for its end.
             Fault::Stall { .. } if now_ms < self.hosts[host].stalled_until_ms => {}
             Fault::Stall { ms } => {
                 lasts_ms = ms;
@@ -163,14 +163,15 @@ impl World {
         self.troubled_until_ms = self.troubled_until_ms.max(until_ms);
     }
 
-    /// A node ends without a word.
+    /// Crashes a node.
     fn kill(&mut self, host: usize) {
         let now_ms = self.clock.now_ms;
         let Some(node) = self.hosts[host].end(&mut self.random) else { return };
         self.summary.crashes += 1;
         self.hosts[host].stalled_until_ms = now_ms;
         let (run, at) = (node.run, Life { host, incarnation: node.run.incarnation });
-        // What the others do not know yet is lost, and what they have instead is kept alive.
+        // Registrations that were not replicated yet are lost, and heartbeats would keep the older
+        // ones alive.
         let lost = self.beaters.iter_mut().filter(|beater| now_ms < beater.known_ms);
         lost.for_each(|beater| beater.is_there = false);
         let is_last = self.hosts.iter().all(|host| host.node.is_none());
@@ -202,7 +203,7 @@ impl World {
         self.calls.retain(|_, of| of.from != at);
     }
 
-    /// A node is stopped in order: it sends its clients away.
+    /// Stops a node gracefully: it redirects its clients.
     fn stop(&mut self, host: usize) {
         let now_ms = self.clock.now_ms;
         let Some(node) = self.node(host).filter(|node| node.serves()) else { return };

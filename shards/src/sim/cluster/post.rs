@@ -11,7 +11,7 @@ use crate::sim::cluster::links::{Fate, SILENCE_MS};
 use crate::sim::cluster::world::{Pending, World};
 use bytes::Bytes;
 
-/// How long a node may take to answer, ms; for calls of HTTP clients less.
+/// How long a node may take to respond, ms; less for calls of HTTP clients.
 const PATIENCE_MS: u64 = 5_000;
 const CALL_PATIENCE_MS: u64 = 2_000;
 
@@ -59,7 +59,7 @@ impl World {
         }
     }
 
-    /// The sender of a call is told at this time that there will be no answer.
+    /// Fails a call at this time: it will get no response.
     pub(super) fn give_up(&mut self, call: u64, at_ms: u64) {
         if let Some(pending) = self.calls.get(&call) {
             self.clock.at(at_ms, Event::GivenUp { at: pending.from, call });
@@ -92,7 +92,7 @@ impl World {
         self.carry_on(at.host);
     }
 
-    /// A node answers a call.
+    /// A node responds to a call.
     pub(super) fn answer(&mut self, host: usize, call: u64, answer: Bytes) {
         let now_ms = self.clock.now_ms;
         let Some(Pending { from, wanted, .. }) = self.calls.get(&call).copied() else { return };
@@ -112,7 +112,7 @@ impl World {
         self.clock.at(at_ms, Event::Answered { at: from, call, answer });
     }
 
-    /// A node is told the answer to its call; `None` if there is none.
+    /// A node receives the response to its call; `None` if the call failed.
     pub(super) fn answered(&mut self, at: Life, call: u64, answer: Option<Reply>) {
         let now_ms = self.clock.now_ms;
         let Some(pending) = self.calls.remove(&call) else { return };

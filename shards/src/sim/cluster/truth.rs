@@ -1,4 +1,4 @@
-//! What became of each instance, and what nodes have shown of it.
+//! The expected state of each instance, and what nodes have listed.
 
 use crate::key::{ConnKey, ServiceKey};
 use crate::sim::reading::List;
@@ -14,9 +14,9 @@ struct Fate {
     since_ms: Option<u64>,
     /// When its client has lost its node.
     lost_ms: Option<u64>,
-    /// Its client does not publish it any more.
+    /// Its client no longer publishes it.
     is_over: bool,
-    /// When nothing older about it is on its way any more.
+    /// When no older message about it can still be in flight.
     removed_ms: Option<u64>,
 }
 
@@ -27,7 +27,7 @@ impl Fate {
     }
 }
 
-/// All instances by their texts, and the last list of each service that each host has shown.
+/// All instances by their texts, and the last list of each service that each host has served.
 #[derive(Debug, Default)]
 pub struct Truth {
     /// An instance that a host has listed must stay listed and healthy while its client wants it.
@@ -36,11 +36,11 @@ pub struct Truth {
     shown: BTreeMap<(usize, ServiceKey), BTreeSet<String>>,
     /// The last list of each service on each connection.
     told: BTreeMap<(Line, ServiceKey), BTreeSet<String>>,
-    /// Instances that a connection was told no more when their clients had removed them.
+    /// Instances that disappeared from a connection's lists after their clients removed them.
     ceased: BTreeSet<(Line, String)>,
 }
 
-/// A connection to a run of a node. Lists have an order only there: cores tell their clients at
+/// A connection to a run of a node. Lists are ordered only per connection, since cores push at
 /// different times.
 type Line = (u64, ConnKey);
 
@@ -54,7 +54,7 @@ impl Truth {
         }
     }
 
-    /// The client has lost its node. What others could not know yet is lost with that.
+    /// The client has lost its node, and with it what was not replicated yet.
     pub fn lost(&mut self, text: &str, now_ms: u64) {
         if let Some(fate) = self.fates.get_mut(text) {
             fate.lost_ms = fate.lost_ms.or(Some(now_ms));
@@ -62,26 +62,26 @@ impl Truth {
         }
     }
 
-    /// All nodes have ended: what they were told last may not be in their files.
+    /// All nodes have crashed: their last changes may not be in their files.
     pub fn all_lost(&mut self, now_ms: u64, unsaved_ms: u64) {
         for fate in self.fates.values_mut() {
             fate.since_ms = fate.since_ms.filter(|since_ms| since_ms + unsaved_ms <= now_ms);
         }
     }
 
-    /// The client does not publish it any more. No node may have confirmed it yet.
+    /// The client no longer publishes it. No node may have confirmed that yet.
     pub fn over(&mut self, text: &str) {
         self.fates.entry(text.to_owned()).or_default().is_over = true;
     }
 
-    /// A node has confirmed that it is removed. `lag_ms`: what is on its way arrives by then.
+    /// A node has confirmed the removal. `lag_ms`: messages in flight arrive within this time.
     pub fn removed(&mut self, text: &str, now_ms: u64, lag_ms: u64) {
         if let Some(fate) = self.fates.get_mut(text) {
             (fate.is_over, fate.removed_ms) = (true, Some(now_ms + lag_ms));
         }
     }
 
-    /// A node shows a list. `is_calm`: it must not lack live instances.
+    /// Checks a list that a node serves. `is_calm`: it must not lack live instances.
     pub fn judge(
         &mut self,
         (host, line): (usize, Line),

@@ -1,4 +1,4 @@
-//! The run itself: the event loop, the nodes' turns, and what comes of them.
+//! The run itself: the event loop, the nodes' turns, and their effects.
 
 use crate::distro::peers::{Act, Instances};
 use crate::distro::{Part, Reply};
@@ -25,17 +25,17 @@ use crate::sim::server::Input;
 use crate::sim::workload;
 use std::collections::BTreeMap;
 
-/// Interval in which a node looks after the others, and of writing its file, ms.
+/// Intervals of a node's peer maintenance, and of writing its file, ms.
 const TICK_MS: u64 = 100;
 const SAVE_MS: u64 = 1_000;
 
 /// How much later than the previous node a node applies a new cluster version, ms.
 const VERSION_LAG_MS: u64 = 300;
 
-/// Pause before a busy core is asked again, ms.
+/// Delay before a request to a busy core is retried, ms.
 const BUSY_MS: u64 = 2;
 
-/// A call of one node to another that waits for its answer.
+/// A call of one node to another that waits for its response.
 #[derive(Debug, Clone, Copy)]
 pub struct Pending {
     pub from: Life,
@@ -66,7 +66,7 @@ pub struct World {
     pub(super) healed: bool,
     pub(super) sessions: u64,
     pub(super) ports: u16,
-    /// Until then a fault may keep nodes from telling each other everything.
+    /// Until then a fault may keep nodes from replicating all changes.
     pub(super) troubled_until_ms: u64,
     lives: u64,
     verbose: bool,
@@ -192,7 +192,7 @@ impl World {
         Ok(())
     }
 
-    /// The run for which an event was meant has ended.
+    /// Handles an event for a run that has ended.
     fn reject(&mut self, event: Event) {
         match event {
             Event::Arrive { call, .. } => self.give_up(call, self.clock.now_ms + 1),
@@ -286,7 +286,7 @@ impl World {
         self.clock.at(online.to_client_ms, event);
     }
 
-    /// Asks a core of a node, or asks it again.
+    /// Sends a request to a core of a node, or retries it.
     pub(super) fn ask(&mut self, host: usize, asked: Asked) {
         let now_ms = self.clock.now_ms;
         let (Asked::Job { core, request, .. }
@@ -301,7 +301,7 @@ impl World {
         }
     }
 
-    /// The cores have answered a call.
+    /// Handles the result of a call to the cores.
     fn replied(&mut self, at: Life, ticket: u32, answer: Answer) {
         let now_ms = self.clock.now_ms;
         let Some(node) = &mut self.hosts[at.host].node else { return };
@@ -333,7 +333,7 @@ impl World {
         }
     }
 
-    /// Carries out what a node has decided about others.
+    /// Executes a node's pending peer actions.
     pub(super) fn carry_on(&mut self, host: usize) {
         while let Some(act) = self.node(host).and_then(|node| node.peers.next_act()) {
             match act {
@@ -391,7 +391,7 @@ impl World {
         self.plan(host);
     }
 
-    /// The instances of the last run are shown: begins to talk to the others.
+    /// The instances of the last run are loaded: begins the initial sync with the peers.
     fn take_over(&mut self, host: usize) {
         let others = (0..self.hosts.len()).filter(|other| *other != host);
         let others: Vec<String> = others.map(Host::address).collect();
