@@ -4,10 +4,10 @@ use crate::number;
 use nacre_shards::settings::PlantedBug;
 use nacre_shards::sim::cluster::{Summary, run};
 
-/// Seeds of one test run; `NACRE_CLUSTER_SEEDS` asks for another number.
+/// Seeds of one test run; `NACRE_CLUSTER_SEEDS` overrides the number.
 const SEEDS: u64 = 300;
 
-/// Seeds within which a planted mistake has to be found.
+/// Seeds within which a planted bug has to be found.
 const BUG_SEEDS: u64 = 300;
 
 /// Runs half of the seeds; two tests share the machine's cores.
@@ -37,7 +37,7 @@ fn half(which: u64) {
             total.lists < 1_000,
             total.registrations < 500,
             total.beats < 500,
-            // One seed in a hundred or so comes to it.
+            // Only about one seed in a hundred reaches this case.
             seeds >= 1_000 && total.spared == 0,
         ];
         assert!(!idle.contains(&true), "these runs prove little: {total:?}");
@@ -62,7 +62,7 @@ fn the_same_seed_is_the_same_run() {
     }
 }
 
-/// One seed, told in full: `NACRE_SIM_SEED=7 cargo test -p nacre-shards --test sim
+/// Replays one seed with a full trace: `NACRE_SIM_SEED=7 cargo test -p nacre-shards --test sim
 /// clusters::replay -- --nocapture`.
 #[test]
 fn replay() {

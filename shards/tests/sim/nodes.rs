@@ -4,10 +4,10 @@ use crate::number;
 use nacre_shards::settings::PlantedBug;
 use nacre_shards::sim::{self, Summary};
 
-/// Seeds of one test run; `NACRE_SIM_SEEDS` asks for another number.
+/// Seeds of one test run; `NACRE_SIM_SEEDS` overrides the number.
 const SEEDS: u64 = 1_000;
 
-/// Seeds within which a planted mistake has to be found.
+/// Seeds within which a planted bug has to be found.
 const BUG_SEEDS: u64 = 1_000;
 
 /// Runs a quarter of the seeds; four tests share the machine's cores.
@@ -72,8 +72,8 @@ fn the_same_seed_is_the_same_run() {
     }
 }
 
-/// One seed, told in full: `NACRE_SIM_SEED=7 cargo test -p nacre-shards --test sim nodes::replay
-/// -- --nocapture`.
+/// Replays one seed with a full trace: `NACRE_SIM_SEED=7 cargo test -p nacre-shards --test sim
+/// nodes::replay -- --nocapture`.
 #[test]
 fn replay() {
     let Some(seed) = number("NACRE_SIM_SEED") else { return };
