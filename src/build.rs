@@ -1,11 +1,11 @@
-//! Cargo's build script: the commit that a release build is made of, for `--version` and
-//! the log. Other builds have none, so that a commit alone compiles nothing again.
+//! Build script: records the commit of a release build, for `--version` and the log. Other builds
+//! omit it, so that a new commit does not trigger a rebuild.
 
 use std::path::Path;
 use std::process::Command;
 
-/// Sets `COMMIT_BUILT` for the compiler: the commit, or `unknown`. Not `NACRE_…`: Cargo also sets
-/// it for `cargo run`, and these are settings of the server.
+/// Sets `COMMIT_BUILT` for the compiler: the commit, or `unknown`. It is not named `NACRE_…`,
+/// because Cargo also sets it for `cargo run`, where the server would read it as a setting.
 fn main() {
     println!("cargo::rerun-if-changed=src/build.rs");
     let is_release = std::env::var("PROFILE").as_deref() == Ok("release");

@@ -71,7 +71,7 @@ pub struct Sources {
     pub environment: Vec<(String, String)>,
     /// The path of the properties file, and its contents.
     pub file: Option<(PathBuf, Vec<u8>)>,
-    /// `cluster.conf` files at the places where Nacos reads them; or what the address server says.
+    /// `cluster.conf` files at the paths that Nacos reads, or the address server's response.
     pub member_files: Vec<(PathBuf, String)>,
     /// Files that Nacos would read.
     pub unread_files: Vec<Ignored>,
@@ -117,7 +117,7 @@ pub struct Settings {
     pub memory: MemorySettings,
     /// Where the members are listed, if not in the settings.
     pub address_server: Option<AddressServer>,
-    /// What it said.
+    /// The address server's response.
     pub listed: Option<String>,
     pub tls: TlsSettings,
     pub xds: XdsSettings,
@@ -127,7 +127,7 @@ pub struct Settings {
     /// `None`: no DNS.
     #[cfg(feature = "dns")]
     pub dns: Option<nacre_dns::Settings>,
-    /// `None`: nothing comes from there.
+    /// `None`: no Kubernetes sync.
     #[cfg(feature = "kubernetes")]
     pub kubernetes: Option<nacre_kubernetes::Settings>,
     /// `None`: no scheduled backups.
@@ -187,7 +187,7 @@ pub struct OpenSettings {
     pub consul_remove_after_s: u64,
     /// Whether the console's pages are shown.
     pub pages: bool,
-    /// Names that browsers may use beside `localhost`.
+    /// Host names that browsers may use in addition to `localhost`.
     pub hosts: Vec<String>,
     /// Proxies whose forwarded addresses are trusted.
     pub trusted_proxies: Vec<IpAddr>,
@@ -223,7 +223,7 @@ pub struct NamingSettings {
     pub fuzzy_matches_max: u32,
     pub expire_instance: bool,
     pub client_expired_ms: u32,
-    /// The share of a service that a member may take with it at once.
+    /// The share of a service's instances that may be removed immediately when a member is lost.
     pub sudden_loss_percent: u32,
     pub redirect_grace_ms: u32,
     /// Loopback addresses that health checks may connect to although the server does not listen on
@@ -247,7 +247,7 @@ pub struct ConfigSettings {
     pub fuzzy_batch: usize,
     pub fuzzy_patterns_max: usize,
     pub fuzzy_matches_max: usize,
-    /// With less free space than this, writes are refused.
+    /// With less free space than this, writes are rejected.
     pub reserve_bytes: u64,
 }
 
@@ -557,8 +557,7 @@ impl Reader<'_> {
         }
     }
 
-    /// The configured value of a key, if it is valid. An invalid value is refused here, and only
-    /// once.
+    /// The configured value of a key, if it is valid. An invalid value is reported here, once.
     fn given(&mut self, key: &Key) -> Option<(String, Origin)> {
         let is_path = matches!(key.shape, Shape::Text(what) if what.ends_with(" file"));
         match self.layers.value(key) {
