@@ -18,7 +18,7 @@ const ACL: &str = "system.posix_acl_access";
 /// Linux' limit for any extended attribute.
 const ACL_BYTES_MAX: usize = 64 << 10;
 
-/// What is not specified is copied from the replaced file.
+/// Attributes that are not specified are copied from the replaced file.
 #[derive(Debug, Clone, Copy)]
 pub struct Attributes {
     pub mode: Option<u32>,

@@ -32,7 +32,8 @@ pub struct Client {
     current: watch::Sender<Option<Rc<Connection>>>,
     /// Whether each server has failed once since the last connection.
     pub is_offline: watch::Sender<bool>,
-    /// Of the first connection, so that a failover does not change the registered address.
+    /// The local address of the first connection, so that a failover does not change the registered
+    /// address.
     local_ip: OnceCell<IpAddr>,
     authorization: RefCell<Option<HeaderValue>>,
     /// Whether the last login failed because of the credentials, not because of the server.
@@ -240,7 +241,7 @@ impl Client {
         }
     }
 
-    /// Returns whether there is now another token than the rejected one.
+    /// Returns whether a token other than the rejected one is now available.
     async fn log_in(&self, connection: &Connection, rejected: Option<HeaderValue>) -> bool {
         let mut guard = self.next_login.lock().await;
         let (not_before, backoff) = &mut *guard;

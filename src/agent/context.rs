@@ -20,7 +20,7 @@ pub struct Context {
     /// Whether the application is expected to serve: false before the child starts, during its
     /// restart and during shutdown.
     pub is_active: watch::Sender<bool>,
-    /// Whether the servers have had their chance at startup, so that older data may be used.
+    /// Whether the startup wait for the servers is over, so that older data may be used.
     pub may_fall_back: watch::Sender<bool>,
     /// By index of `Settings::services`.
     pub registrations: Vec<Registration>,

@@ -30,7 +30,7 @@ pub enum Error {
 
 impl Error {
     /// The server's exit code for the same cause, or a shell's for a command that cannot be run.
-    /// Those of locks are in the range of `sysexits.h`, which few commands use.
+    /// Lock errors use the range of `sysexits.h`, which few commands use.
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Incomplete(_) | Self::Runtime(_) => 1,

@@ -19,10 +19,10 @@ use tokio::sync::Semaphore;
 use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
 
-/// The pause after a failed `accept`, which usually lacks a descriptor.
+/// The delay after a failed `accept`, which usually means that file descriptors are exhausted.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// For a client to send a request or to read a response.
+/// Timeout for a client to send a request or to read a response.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub fn start(context: &Rc<Context>) -> Result<(), Error> {

@@ -122,7 +122,7 @@ async fn change(
     let actual = &context.registrations[index].actual;
     let (path, event) =
         if registers { (REGISTER, Event::Registered) } else { (DEREGISTER, Event::Deregistered) };
-    // Registering again does not put a registered instance in doubt.
+    // Re-registering does not reset the state of a registered instance to unknown.
     if *actual.borrow() != Some(registers) {
         set(actual, None);
     }

@@ -29,7 +29,7 @@ macro_rules! label {
 }
 
 label! {
-    /// What has a problem.
+    /// The component that has a problem.
     Component {
         Server: "server",
         Login: "login",

@@ -32,7 +32,7 @@ pub struct Settings {
     pub once: Option<Duration>,
     pub is_dry_run: bool,
     pub cache: Option<PathBuf>,
-    /// How long the last list of a service outlives a server's loss of it.
+    /// How long the last instance list of a service is kept after a server loses the service.
     pub retain_instances: Duration,
     pub services: Vec<Service>,
     pub drain: Duration,

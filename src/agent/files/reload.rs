@@ -1,8 +1,8 @@
 //! Runs a reload command for all files that share it.
 //!
-//! A marker next to a file records from before its replacement until a successful reload that the
-//! reload is due. Otherwise an agent that is killed in between would find the file up to date, and
-//! the application would keep the old content.
+//! A marker next to a file records that a reload is due, from before the replacement until a reload
+//! succeeds. Otherwise an agent that is killed in between would find the file up to date, and the
+//! application would keep the old content.
 
 use crate::atomic;
 use crate::backoff::Backoff;

@@ -44,7 +44,7 @@ pub struct Keys(RefCell<Versions>);
 struct Session<'a> {
     context: &'a Context,
     last_read: &'a Keys,
-    /// Each with whether it is a pattern.
+    /// Channel names, each with a flag for whether it is a pattern.
     subscriptions: BTreeSet<(bool, String)>,
     /// The versions that subscribers on this connection were notified of.
     notified: Versions,

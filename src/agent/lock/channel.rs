@@ -42,7 +42,7 @@ impl Message {
     }
 }
 
-/// The end of `nacre lock`.
+/// The socket end held by `nacre lock`.
 pub struct Sender(UnixStream);
 
 impl Sender {

@@ -38,7 +38,7 @@ pub struct Lock {
     is_in_doubt: Cell<bool>,
 }
 
-/// Times are those of [`clock`].
+/// All times are on the [`clock`] timeline.
 pub struct Grant {
     pub token: u64,
     /// When the command must have been killed.

@@ -41,7 +41,8 @@ pub(super) async fn maintain(watch: Watch) {
         let request = WatchConfigRequest { key: key.clone(), after_md5: String::new(), cached_md5 };
         let result = context.client.stream(connection, WATCH_CONFIG, &request, &read).await;
         let is_rejected = matches!(result, Err(CallError::Status(UNAVAILABLE, _)));
-        // That the config is absent, in the cache too, may be newer than this server's content.
+        // A known absence of the config, even from the cache, may be newer than this server's
+        // content.
         let is_known = store::source(slot).is_some_and(|it| it != Source::Unconfirmed);
         if is_rejected && !is_known && md5().is_none() {
             let request = GetConfigRequest { key: key.clone() };

@@ -54,8 +54,9 @@ pub(super) async fn maintain(watch: Watch, slot: Slot<Vec<Instance>>) {
         };
         let request = SubscribeRequest {
             service: Some(super::service(context, &watch.key)),
-            // With any revision, a server that has just started withholds an empty list until the
-            // providers had time to register again. The real one could be ahead of its clock.
+            // Given any revision, a server that has just started withholds an empty list until the
+            // providers have had time to re-register. The real revision could be ahead of its
+            // clock.
             after_revision: last_list().is_some().into(),
             ..SubscribeRequest::default()
         };
