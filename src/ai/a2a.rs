@@ -134,7 +134,7 @@ async fn query(cx: &Context, wanted: Option<&str>, registration: Option<&str>) -
 
 async fn query_rpc(cx: &Context) -> Result<Document> {
     let (mut version, mut registration) = (cx.param("version"), cx.param("registrationType"));
-    // `get_agent_card` of the Python SDK 3.2.0 sends each of the two in the other's place.
+    // `get_agent_card` of the Python SDK 3.2.0 swaps these two parameters.
     let is_registration = |text: &str| Registration::parse(text).is_ok();
     if version.is_none_or(is_registration) && !registration.is_some_and(is_registration) {
         (version, registration) = (registration, version);

@@ -20,7 +20,7 @@ pub use upload::{batch, precheck};
 /// Space in an upload request for the multipart framing and the other fields.
 const FORM_BYTES: usize = 64 * 1024;
 
-/// What the main file says about its bundle.
+/// The bundle metadata declared in the main file.
 #[derive(Debug, Default)]
 pub struct Manifest {
     pub name: Option<String>,

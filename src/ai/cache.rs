@@ -1,5 +1,5 @@
-//! What reads derive from stored contents. Keys contain the digests of those contents, so no entry
-//! is ever outdated. Permissions, scopes and endpoints are never cached.
+//! Caches data that reads derive from stored contents. Keys contain the digests of those contents,
+//! so no entry is ever stale. Permissions, scopes and endpoints are never cached.
 //!
 //! There are two generations. A hit moves an entry to the young one; when that is full, or after a
 //! minute, the old one is dropped.
@@ -25,9 +25,9 @@ const ENTRY_BYTES: usize = 256;
 
 #[derive(Debug)]
 pub struct Entry {
-    /// What responses contain unchanged.
+    /// The pre-encoded part of a response.
     pub encoded: Bytes,
-    /// What requests need to inspect.
+    /// The parsed part, which requests inspect.
     pub tree: Value,
     tree_bytes: usize,
 }

@@ -249,7 +249,8 @@ impl Context {
         Ok(self.store().core().call(consult).await??)
     }
 
-    /// Checks the caller's permissions and asks the policy service. An empty name stands for all.
+    /// Checks the caller's permissions and queries the policy service. An empty name means all
+    /// names.
     pub async fn authorize(&self, action: Action, name: &str) -> Result<()> {
         self.check(action, &of_ai(&self.namespace, name)).await
     }

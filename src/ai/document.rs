@@ -108,7 +108,7 @@ pub fn items_mut<'a>(object: &'a mut Value, name: &str) -> &'a mut [Value] {
     object.get_mut(name).and_then(Value::as_array_mut).map_or(&mut [], Vec::as_mut_slice)
 }
 
-/// A text of at most `chars_max` characters. A longer one ends with an ellipsis.
+/// Truncates a text to `chars_max` characters, ending with an ellipsis if it was longer.
 pub fn shortened(text: &str, chars_max: usize) -> String {
     match text.chars().nth(chars_max) {
         Some(_) => text.chars().take(chars_max - 1).chain(['…']).collect(),

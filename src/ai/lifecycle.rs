@@ -167,7 +167,8 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         (record.is_new() || self.cx.is_visible(record)).then_some(()).ok_or_else(taken)
     }
 
-    /// All records by name, whatever the caller may see. Unreadable ones are logged and left out.
+    /// All records by name, regardless of the caller's visibility. Unreadable ones are logged and
+    /// skipped.
     async fn all(&self) -> Result<BTreeMap<String, Record>> {
         let (store, namespace) = (self.cx.store(), self.cx.namespace());
         let (mut records, foreign) = (BTreeMap::new(), T::foreign_names(store, namespace)?);
@@ -220,8 +221,8 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         }
     }
 
-    /// What `derive` makes of a version's content, cached until that changes. `purpose` must
-    /// identify `derive` and everything else that it uses.
+    /// The result of `derive` for a version's content, cached until the content changes. `purpose`
+    /// must identify `derive` and all its other inputs.
     pub async fn derived(
         &self,
         (record, version): (&Record, &Version),
@@ -339,7 +340,7 @@ fn check_name<T: ResourceType>(name: &str) -> Result<()> {
     Ok(())
 }
 
-/// The common start of the data IDs of a resource's record and blobs.
+/// The common prefix of the data IDs of a resource's record and blobs.
 fn key_prefix<T: ResourceType>(name: &str) -> String {
     format!("{}.", resource_key(T::KIND, name))
 }

@@ -78,7 +78,7 @@ impl<'de> Visitor<'de> for Members {
                 json => parameters.structured.push((name, json.into())),
             }
         }
-        // Of repeated members the last counts, as in Jackson.
+        // If a member is repeated, the last value wins, as in Jackson.
         parameters.values.reverse();
         parameters.structured.reverse();
         Ok(parameters)

@@ -28,7 +28,7 @@ const ARRAY_BYTES: usize = 128;
 const ELEMENT_BYTES: usize = 80;
 const MEMBER_BYTES: usize = 48;
 
-/// Time that a job waits for the earlier ones of its tenant.
+/// How long a job waits for earlier jobs of the same tenant.
 const TURN_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A lock for each key that is in use on this thread.

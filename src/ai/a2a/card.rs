@@ -160,7 +160,7 @@ pub fn check_name(name: &str) -> Result<()> {
     }
 }
 
-/// Gives an interface both names of its transport, and the card's defaults.
+/// Sets both transport fields of an interface, and applies the card's defaults.
 fn complete_interface(interface: &Value, card: &Value) -> Value {
     let mut interface = interface.clone();
     let transport = [&interface["protocolBinding"], &interface["transport"]]

@@ -66,7 +66,7 @@ fn complete_requirements(owner: &mut Value) {
         let schemes = scopes(requirement).map(|(name, list)| (name, json!({"list": list})));
         json!({"schemes": schemes.collect::<Value>()})
     };
-    // Drafts of 1.0 had its form under the name of 0.3, which no client can read.
+    // Drafts of 1.0 used the 1.0 form under the 0.3 name, which no client can read.
     let given = owner["security"].as_array().or(owner["securityRequirements"].as_array());
     let Some(given) = given else { return };
     let (old, new) = (given.iter().map(to_old).collect(), given.iter().map(to_new).collect());

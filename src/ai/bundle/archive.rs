@@ -136,7 +136,7 @@ fn open(bytes: &[u8]) -> Result<ZipArchive<Cursor<&[u8]>>, ArchiveError> {
         return Err(ArchiveError::TooManyArchives);
     }
     let archive = ZipArchive::new(Cursor::new(bytes))?;
-    // The library skips leading bytes. It would take a file such as a .docx, stored inside a
+    // The library skips leading bytes. It would mistake a file such as a .docx, stored inside a
     // truncated archive, for the archive.
     if archive.offset() > 0 {
         return Err(ArchiveError::Overlap);

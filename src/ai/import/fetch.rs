@@ -188,7 +188,7 @@ pub fn parse(json: &[u8], what: &str) -> Result<Value, FetchError> {
     parsed.map_err(|_| FetchError::Protocol(format!("{what} is not JSON")))
 }
 
-/// A response body that draws on the size limit of its import.
+/// A response body that counts against its import's size limit.
 struct Limited<R> {
     body: R,
     bytes_left: Rc<Cell<usize>>,

@@ -62,7 +62,7 @@ enum Verdict {
 }
 
 struct Plan {
-    /// Each server's name and version, and its verdict.
+    /// Each server's name and version, and the planned action.
     items: Vec<(Value, Verdict)>,
     /// A digest of what the source sent.
     token: String,

@@ -16,8 +16,8 @@ const PART_BYTES_MAX: usize = 1 << 20;
 /// Starts every part after the first, because a config cannot be blank.
 const CONTINUATION: &str = "+";
 
-/// An unreferenced blob of this age belongs to a write that was interrupted before its commit.
-/// No request takes this long, and no clock is this wrong.
+/// An unreferenced blob of this age belongs to a write that was interrupted before its commit. The
+/// age exceeds any request duration or clock skew.
 const ORPHAN_AGE_MS: u64 = 24 * 3_600_000;
 
 /// A record may become visible before its blob: briefly on a follower that applies both together,

@@ -1,4 +1,4 @@
-//! Brings the configs in Nacos' layout in line with a record.
+//! Reconciles the configs in Nacos' layout with a record.
 //!
 //! Several requests may do this at once, each for the state that it has read. A request that has
 //! written anything therefore checks afterwards that the record is unchanged, and otherwise

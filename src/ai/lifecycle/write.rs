@@ -255,7 +255,8 @@ impl<T: ResourceType> Resources<'_, T> {
         }
     }
 
-    /// What has to follow the change from `old` to `new`, with the work left by earlier writes.
+    /// The follow-up work for the change from `old` to `new`, including work left by earlier
+    /// writes.
     fn pending_work(&self, old: &Record, new: &Record) -> Result<Pending> {
         let mut pending = old.pending.clone().unwrap_or_default();
         let changed = new.versions.iter().filter(|it| old.version(&it.version) != Some(it));
@@ -281,7 +282,8 @@ impl<T: ResourceType> Resources<'_, T> {
                 let files = T::version_files(old, version, &content).unwrap_or_default();
                 pending.stale.extend(files.into_iter().map(|file| file.key));
                 if let Some(fixed) = T::version_service(old, version, &content) {
-                    // Nacos keeps a fixed address only in its service. Among several it is unknown.
+                    // Nacos stores a fixed address only in its service. With several instances it
+                    // is ambiguous.
                     let mut stale = ServiceRef::from(&fixed);
                     let address = self.cx.store().sole_address(&fixed.service, &stale.marker);
                     stale.addresses.extend(address);

@@ -1,4 +1,4 @@
-//! What applications call: the gRPC requests and the client HTTP routes.
+//! The client API: gRPC requests and client HTTP routes.
 
 use super::spec::Specification;
 use super::write::{self, Mode};

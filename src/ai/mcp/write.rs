@@ -31,7 +31,7 @@ pub async fn withdrawn(cx: &Context, spec: &Specification) -> Result<Option<Reco
     let Some(record) = resources.find(&spec.name).await? else { return Ok(None) };
     let is_hidden = record.resolve(Some(&spec.version), None).is_none();
     let version = record.version(&spec.version).filter(|it| is_hidden && it.status.is_published());
-    // The repetition of an interrupted release must complete it.
+    // A retry of an interrupted release must complete it.
     let Some(version) = version.filter(|_| record.pending.is_none()) else { return Ok(None) };
     let identity = |content: &Content| {
         let tools = content.tools.iter().flat_map(|tools| items(&tools["tools"]));

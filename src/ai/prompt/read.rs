@@ -25,7 +25,7 @@ async fn document(
     Document::new(&content.encoded, &members)
 }
 
-/// The prompt for a client, unless it has it already.
+/// The prompt for a client, unless the client's MD5 is current.
 pub async fn query(cx: &Context) -> Result<Document> {
     let record = record(cx).await?;
     let version = resolve(cx, &record)?;

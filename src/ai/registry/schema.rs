@@ -33,7 +33,7 @@ const RENAMED: [(&str, &str); 16] = [
     ("mime_type", "mimeType"),
 ];
 
-/// Gives the members of the schema's drafts their current names, and removes null members.
+/// Renames members from draft schemas to their current names, and removes null members.
 pub fn rename_old_members(value: &mut Value) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(rename_old_members),
