@@ -10,19 +10,19 @@ use std::io::Read;
 
 include!(concat!(env!("OUT_DIR"), "/pages.rs"));
 
-/// What the pages may do: run our own scripts, talk to this server, and nothing else.
+/// Content Security Policy: allows only our own scripts and requests to this server.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
     require-trusted-types-for 'script'; trusted-types 'none'";
 
-/// The names of the first page.
+/// Paths of the index page.
 const BEGINNINGS: [&str; 2] = ["", "index.html"];
 
-/// Folders of Nacos' other consoles. Bookmarks of them lead to the first page, since addresses in
-/// it are relative.
+/// Directories of Nacos' other consoles. They redirect to the index page, because its URLs are
+/// relative.
 const OTHERS: [&str; 2] = ["next", "legacy"];
 
-/// What a request tells about the browser.
+/// The request headers that affect the response.
 #[derive(Debug, Clone, Copy)]
 pub struct Browser<'a> {
     pub accepts_gzip: bool,
@@ -30,8 +30,7 @@ pub struct Browser<'a> {
     pub known: Option<&'a str>,
 }
 
-/// The page at a path, for a port whose paths begin with `context_path`; `None` if it has none
-/// there.
+/// The page at `path` on a port with this `context_path`, if there is one.
 pub fn page(path: &str, context_path: &str, browser: Browser<'_>) -> Option<Reply> {
     if path == "/" && !context_path.is_empty() {
         return Some(moved(&format!("{}/", context_path.trim_start_matches('/'))));
@@ -57,7 +56,7 @@ pub fn page(path: &str, context_path: &str, browser: Browser<'_>) -> Option<Repl
     Some(kept(file(rest, browser)?, "public, max-age=31536000, immutable"))
 }
 
-/// A relative address, since a proxy may have put this server below another folder.
+/// Redirects to a relative URL, because a proxy may serve this server under a path prefix.
 fn moved(to: &str) -> Reply {
     let mut reply = reply::text(StatusCode::FOUND, "");
     if let Ok(to) = to.parse() {

@@ -103,10 +103,10 @@ const FORM_BYTES_MAX: usize = 2 * 1024 * 1024;
 /// form-encoded, and the other parameters.
 const CONTENT_BYTES_MAX: usize = 33 * 1024 * 1024;
 
-/// Seconds that the response to a long poll may take after the poll's own timeout.
+/// Seconds that the response to a long poll may take beyond the poll's timeout.
 const POLL_SECONDS_BEYOND: u16 = 10;
 
-/// Delay of refusals after which some clients would retry at once.
+/// Delay of rejections that some clients would retry immediately.
 const REFUSED_DELAY: Duration = Duration::from_millis(REFUSED_DELAY_MS as u64);
 
 /// The HTTP API of one core; cheap to clone.
@@ -128,7 +128,7 @@ pub struct Api {
     is_console: bool,
     /// Whether it serves the AI registry's own port.
     is_registry: bool,
-    /// What every path on its port starts with.
+    /// The prefix of every path on its port.
     context_path: Rc<str>,
     core_query: CoreQuery,
     /// The metrics block that counts responses, and the clock that times them.
@@ -138,7 +138,7 @@ pub struct Api {
 impl Api {
     /// Creates the API of one core, with that core's `shard_client` and `authenticator`.
     ///
-    /// `counted` is the core's metrics block and clock.
+    /// `metrics` is the core's metrics block and clock.
     pub fn new(
         facts: Arc<Facts>,
         tables: Arc<Tables>,
@@ -172,7 +172,8 @@ impl Api {
         Self { read_barrier, ..self }
     }
 
-    /// Answers a question that another node of the cluster asks. Empty: it is not understood.
+    /// Handles a query from another cluster node. The reply is empty if the query is not
+    /// understood.
     pub fn answer_node(&self, question: Bytes) -> BoxedLocal<Bytes> {
         let api = self.clone();
         Box::pin(async move { console_api::nodes::answer(&api, &question).await })
@@ -244,7 +245,7 @@ impl Api {
         self.tables.modules().local()
     }
 
-    /// The console's page at this path, if there is one and the pages are on.
+    /// The console's page at this path, if there is one and the console is enabled.
     fn page(&self, head: &Parts) -> Option<Reply> {
         let has_pages = self.facts.pages && !self.is_registry;
         if !has_pages || ![Method::GET, Method::HEAD].contains(&head.method) {
@@ -258,7 +259,7 @@ impl Api {
         console::page(head.uri.path(), &self.context_path, browser)
     }
 
-    /// A copy for the console's own port: only the console's routes, below their own context path.
+    /// A copy for the console's port: only the console's routes, under their own context path.
     pub fn of_console(&self, context_path: &str) -> Self {
         let routes = Rc::new(Routes::of_console(rows(), context_path));
         Self { routes, is_console: true, context_path: context_path.into(), ..self.clone() }
@@ -331,7 +332,7 @@ impl Api {
         if let Err(denial) = allowed {
             audited.inspect(|audited| audited.finish(denial.status()));
             if route.operation.is_poll() || denial.status() == 503 {
-                // Some clients poll again at once (`http-api.md` 15.2).
+                // Some clients poll again immediately (`http-api.md` 15.2).
                 pause(REFUSED_DELAY).await;
             }
             let denied = identity::denied(denial, head.uri.path());
@@ -341,7 +342,7 @@ impl Api {
         self.carry_out(route, &input, audited).await
     }
 
-    /// Handles a request that is allowed.
+    /// Executes an authorized request.
     async fn carry_out(
         &self,
         route: &Route,
@@ -352,7 +353,7 @@ impl Api {
             Ok(reply) => reply,
             Err(refused) => {
                 if refused.reason == Reason::Busy {
-                    // As over gRPC: slows down clients that retry at once.
+                    // As over gRPC: slows down clients that retry immediately.
                     pause(REFUSED_DELAY).await;
                 }
                 response::refused(&refused, input.version)
@@ -363,7 +364,7 @@ impl Api {
         reply
     }
 
-    /// Writes a line to the log if the operator watches this client.
+    /// Logs the request if the operator watches this client.
     fn watch(&self, input: &Input<'_>, reply: &Reply) {
         let watched = &self.facts.limits.watched;
         if watched.has(|| Some(input.source)) {
@@ -417,7 +418,7 @@ impl Api {
         }
     }
 
-    /// The instances of a service, in the form that `write` gives them.
+    /// The instances of a service, encoded by `write`.
     async fn instances(
         &self,
         call: Call,
@@ -429,7 +430,7 @@ impl Api {
         Ok(write(&view, &filter))
     }
 
-    /// The instances of a service: its state, and which of them the caller sees.
+    /// The view of a service, and the filter that selects the instances visible to the caller.
     async fn view(&self, call: Call) -> Result<(Arc<View>, Box<Filter>), Refused> {
         match self.ask(call).await? {
             Answer::Instances { view, filter } => Ok((view, filter)),
@@ -437,14 +438,14 @@ impl Api {
         }
     }
 
-    /// Whether the sender of a request has a right to something that it does not name.
+    /// Whether the caller has permission for a resource that the request does not name.
     fn may(&self, input: &Input<'_>, action: Action, resource: &Resource<'_>) -> bool {
         let has_right =
             |who: &Rc<Claims>| self.authenticator.decide(&who.user, action, resource).is_ok();
         input.reach.allows(action, resource) && input.who.as_ref().is_none_or(has_right)
     }
 
-    /// Nacos' parameter check, for names that no shard gets to check.
+    /// Nacos' parameter check, for names that no shard validates.
     fn check_names(&self, params: &Params<'_>) -> Result<(), Refused> {
         match self.facts.config.param_check {
             true => check::params(params, 0).map_err(|error| Refused::param(error.to_string())),
@@ -452,7 +453,7 @@ impl Api {
         }
     }
 
-    /// Counts a response that was refused because the list is too long.
+    /// Counts a response that was rejected because the list is too long.
     fn note_limit(&self) {
         self.counted.0.inc(Counter::LimitListed);
     }
@@ -463,7 +464,7 @@ impl Api {
         seen.ok_or_else(|| Refused::busy("A core of this node is not responding."))
     }
 
-    /// Sends a call that may have to be decided by the replicated log.
+    /// Sends a write that may have to be committed to the replicated log.
     async fn decide(&self, call: Call) -> Result<(), Refused> {
         match self.ask(call).await? {
             Answer::Done | Answer::Proposed(Ok(Decision::Done { .. })) => Ok(()),
@@ -549,13 +550,13 @@ fn no_such_api(method: &Method, path: &str) -> Reply {
 /// The result of a handler.
 type Outcome = Result<Reply, Refused>;
 
-/// The shard's answer has the wrong type for its call.
+/// The shard's reply has the wrong type for its call.
 fn unexpected(answer: &Answer) -> Refused {
     debug_assert!(false, "{answer:?} is not an answer to this call");
     Refused::new(Reason::Failed, Code::ServerError, "internal error: unexpected response type")
 }
 
-/// The answer of another core has the wrong type for its query.
+/// Another core's reply has the wrong type for its query.
 fn strange() -> Refused {
     Refused::new(Reason::Failed, Code::ServerError, "internal error: unexpected response type")
 }

@@ -1,6 +1,6 @@
 //! The administration commands of the `nacre` tool. They query a running node through a socket in
-//! its data directory, and a stopped one through its files. Both give the same answer, as far as
-//! the files contain it.
+//! its data directory, and a stopped one through its files. Both give the same response, as far as
+//! the files contain the data.
 
 mod audit;
 pub mod backup;

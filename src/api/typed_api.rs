@@ -1,8 +1,8 @@
 //! The typed gRPC API (`proto/nacre`): services and configurations for clients that are generated
-//! from a schema. It makes the same calls of the shard as the HTTP API, so both see the same.
+//! from a schema. It makes the same shard calls as the HTTP API, so both see the same state.
 //!
-//! Each call is a task of the core that holds the connection ([`task_calls`]). A request becomes a
-//! call of the shard, its answer a message; a refusal becomes a status.
+//! Each call is a task on the core that holds the connection ([`task_calls`]). A request becomes a
+//! shard call, its reply a message, and a rejection a gRPC status.
 //!
 //! [`task_calls`]: nacre_node::reactor::task_calls
 
@@ -130,7 +130,7 @@ pub fn paths() -> impl Iterator<Item = &'static str> {
 pub struct TypedApi {
     pub shard_client: ShardClient,
     pub authenticator: Authenticator,
-    /// The configs, as all cores read them.
+    /// The config tables that all cores read.
     pub tables: Arc<Tables>,
     pub rules: Rules,
     pub plugins: Arc<Plugins>,
@@ -143,7 +143,7 @@ pub struct TypedApi {
     pub metrics: metrics::Core,
     pub epoch: Epoch,
     pub redo: Redo,
-    /// Of the node.
+    /// The number of cores of the node.
     pub cores: u16,
 }
 
@@ -191,10 +191,10 @@ impl Handler for TypedApi {
 
     fn answer(self: Rc<Self>, call: Call) -> Pin<Box<dyn Future<Output = ()>>> {
         let (api, op) = (self, METHODS[usize::from(call.method.id - FIRST)].1);
-        // A future has the size of its largest part, and streams are held for long: so each of them
-        // has one of its own.
+        // A future is as large as its largest branch, and streams are long-lived, so each kind of
+        // stream has its own future.
         match op {
-            // Streams end with a refusal only: the client ends the others.
+            // The server ends a stream only with an error; otherwise the client ends it.
             Op::Hold => Box::pin(serve(api, op, call, naming::hold)),
             Op::Subscribe => Box::pin(serve(api, op, call, naming::subscribe)),
             Op::Watch => Box::pin(serve(api, op, call, config::watch)),
@@ -206,8 +206,8 @@ impl Handler for TypedApi {
     }
 }
 
-/// Answers a call with what `work` returns. A block instead of an async function, which would have
-/// room for the call twice.
+/// Completes a call with the result of `work`. An async block rather than an `async fn`, whose
+/// future would store the call twice.
 #[allow(clippy::manual_async_fn, reason = "see above")]
 fn serve<M: Into<Encoded>>(
     api: Rc<TypedApi>,
@@ -286,7 +286,7 @@ impl TypedApi {
         }
     }
 
-    /// Whether somebody has to say what a client may do.
+    /// Whether authentication or external authorization is enabled.
     fn is_guarded(&self) -> bool {
         self.authenticator.guards(Scope::Clients) || self.authenticator.ext_authz().is_some()
     }

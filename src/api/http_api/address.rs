@@ -2,9 +2,9 @@
 //! line. In Nacos it is a separate process; here every node serves it from the registry. A list is
 //! the persistent service `nacos.as.<product>`, and the list's clusters are the service's clusters.
 //!
-//! Reading needs no right, because clients fetch the list before they log in; changing it does.
-//! `/serverlist` returns this node if no list was set. Below the context path, an unknown list
-//! gives the same 404 as any unknown path, as on a Nacos server without that module.
+//! Reading needs no permission, because clients fetch the list before they log in; changing it
+//! does. `/serverlist` returns this node if no list was set. Under the context path, an unknown
+//! list gives the same 404 as any unknown path, as on a Nacos server without that module.
 
 use super::input::Input;
 use super::{Api, Outcome, Refused, cluster, response};
@@ -41,7 +41,7 @@ const UNCHECKED: &str = r#"{"type":"NONE"}"#;
 /// The port for health checks, which are off here: Nacos' default.
 const CHECK_PORT: i64 = 80;
 
-/// The list that a request concerns.
+/// Identifies a server list.
 #[derive(Debug, Clone, Copy)]
 struct Place<'a> {
     product: &'a str,
@@ -118,7 +118,7 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
     }
 }
 
-/// Whether the product is the context path, below which there are other paths.
+/// Whether the path is under the context path, so that the product is really the context path.
 fn is_below(api: &Api, input: &Input<'_>) -> bool {
     let below = input.path.strip_prefix(&*api.facts.context_path);
     !api.facts.context_path.is_empty() && below.is_some_and(|below| below.starts_with('/'))
@@ -253,8 +253,8 @@ pub(super) async fn take_away(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(reply::text(StatusCode::OK, text))
 }
 
-/// Parses `ips`. If it is blank, Nacos creates an empty list on POST and refuses a DELETE; here
-/// both are refused.
+/// Parses `ips`. If it is blank, Nacos creates an empty list on POST and rejects a DELETE; here
+/// both are rejected.
 ///
 /// # Errors
 /// It is blank, too long, or contains something that is not an address. If the parameter is

@@ -19,7 +19,8 @@ pub async fn reject(route: &Route, module: Module) -> Reply {
     response::refused(&off(module.disabled_message()), route.version())
 }
 
-/// Rejects a request that is beyond the limit of its point, after a second, as Nacos does.
+/// Rejects a request that exceeds the rate limit of its control point, after a second, as Nacos
+/// does.
 pub async fn limited(api: &Api, route: &Route) -> Option<Reply> {
     let now_ms = || api.authenticator.now().unix_ms;
     let over = api.facts.limits.check(route.operation.point?, now_ms).err()?;

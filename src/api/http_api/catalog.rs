@@ -41,7 +41,7 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
         _ => Case::Sensitive,
     };
     let pattern = ServicePattern::take(&mut name, case);
-    // Also checks the names, whoever finds the services then.
+    // Also validates the names, even if the services are then looked up elsewhere.
     let search = Call::Search { name: name.clone(), case, page_no, page_size };
     let (mut count, mut services) = match api.ask(search).await? {
         Answer::Found { count, services } => (count, services),
@@ -94,8 +94,8 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
     })
 }
 
-/// The number and one page of the services with instances whose group and name contain the texts of
-/// `name`, in the order of a search. With `unhealthy`, only those with an unhealthy instance or no
+/// The count and one page of the services with instances whose group and name contain the strings
+/// in `name`, in search order. With `unhealthy`, only those with an unhealthy instance or no
 /// enabled one, and first those that cannot serve. The directory does not know instances, so all
 /// owner cores are queried.
 async fn by_health(
@@ -154,7 +154,7 @@ impl PartialOrd for ByName {
     }
 }
 
-/// Requests to owners at a time, so that the queues between cores have room for other requests.
+/// Concurrent requests to owners; leaves capacity in the queues between cores for other requests.
 const ASKED_AT_ONCE: usize = 64;
 
 /// The data of each service. Services that were removed meanwhile are left out.
@@ -175,7 +175,7 @@ async fn shown(
             let name = Name { namespace, group, service: service.service().to_owned() };
             api.ask(Call::Service { name, with_instances: form.has_hosts() })
         };
-        // All requests are sent before the first answer is awaited, so the answers arrive within a
+        // All requests are sent before the first reply is awaited, so the replies arrive within a
         // turn or two.
         let asked: Vec<_> = services.iter().map(ask).collect();
         for call in asked {

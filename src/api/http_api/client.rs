@@ -26,8 +26,8 @@ pub(super) use service::{names, readable_services, statuses};
 use std::collections::BTreeSet;
 pub(super) use subscribers::subscribers;
 
-/// Rows in one response. These lists have no pages in Nacos; a longer one is refused, and the error
-/// names a command that returns it in pages.
+/// Rows in one response. These lists have no pages in Nacos; a longer one is rejected, and the
+/// error names a command that returns it in pages.
 const LISTED_MAX: usize = 100_000;
 
 pub(super) static OPERATIONS: &[Operation] = &[
@@ -89,7 +89,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .with_resource("/v3/admin/ns/client"),
 ];
 
-/// Refuses a list that is longer than allowed.
+/// Rejects a list that exceeds the row limit.
 fn within(api: &Api, rows: usize) -> Result<(), Refused> {
     if rows <= LISTED_MAX {
         return memory::check_collected(rows);

@@ -100,7 +100,8 @@ fn state(api: &Api) -> &'static str {
     }
 }
 
-/// The addresses of all members. A node that runs alone has the one that the client connected to.
+/// The addresses of all members. A standalone node reports the address that the client connected
+/// to.
 pub(super) fn addresses(api: &Api, input: &Input<'_>) -> Vec<String> {
     members(api, input).into_iter().map(|node| node.address).collect()
 }
@@ -203,8 +204,8 @@ fn list(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(enveloped(input, &found.into()))
 }
 
-/// All members, or those that answer. Each has its names of 1.0 to 1.2 besides those of later
-/// versions.
+/// All members, or only the healthy ones. Each has the fields of Nacos 1.0 to 1.2 besides those of
+/// later versions.
 fn servers(api: &Api, input: &Input<'_>) -> Outcome {
     let only_healthy = input.flag("healthy")?.unwrap_or_default();
     let all = members(api, input);
@@ -221,7 +222,7 @@ fn servers(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(reply::json(StatusCode::OK, servers.to_string()))
 }
 
-/// JSON in a text, as 1.x had it; `null` in it if no leader is known.
+/// The leader as JSON inside a string, as in Nacos 1.x; `null` inside it if no leader is known.
 fn leader(api: &Api, input: &Input<'_>) -> Reply {
     let all = members(api, input);
     let leader = all.iter().find(|node| node.is_leader);
@@ -232,7 +233,7 @@ fn leader(api: &Api, input: &Input<'_>) -> Reply {
     reply::json(StatusCode::OK, json!({ "leader": text }).to_string())
 }
 
-/// Unknown nodes are ignored, as in Nacos, and this one does not need the update.
+/// A no-op: unknown nodes are ignored, as in Nacos, and this node does not need the update.
 fn update(input: &Input<'_>) -> Outcome {
     let nodes: Vec<Value> = serde_json::from_slice(input.body).map_err(|_| {
         Refused::new(Reason::Invalid, Code::ParameterMissing, "the body is not a member list")

@@ -1,8 +1,8 @@
 //! Configs: `/v1/cs`, `/v2/cs`, `/v3/client/cs`, `/v3/admin/cs`, `/v3/console/cs` (`http-api.md` 2,
 //! 5 to 8). Five APIs for one resource.
 //!
-//! Reads are answered from the shared tables on the core of the connection; changes and long polls
-//! go to the shard.
+//! Reads are served from the shared tables on the connection's core; writes and long polls go to
+//! the shard.
 
 pub mod archive;
 mod batch;
@@ -45,7 +45,7 @@ use nacre_transport::http1::reply::{self, Reply};
 pub(super) use permits::Permits;
 pub(super) use routes::OPERATIONS;
 
-/// Why a handler has no regular response.
+/// The error of a config handler.
 enum Fail {
     Refused(Refused),
     /// A complete response, in the format of Nacos' web framework.
@@ -127,7 +127,7 @@ async fn get(api: &Api, input: &Input<'_>) -> Answered {
     read::content(api, input)
 }
 
-/// As `get`, for POST.
+/// Dispatches the v1 operations of POST, which are selected by a parameter.
 async fn post(api: &Api, input: &Input<'_>) -> Answered {
     let is = |name: &str| input.get(name) == Some("true");
     if is("import") {
@@ -141,7 +141,7 @@ async fn post(api: &Api, input: &Input<'_>) -> Answered {
     write::publish(api, input).await
 }
 
-/// As `get`, for DELETE.
+/// Dispatches the v1 operations of DELETE, which are selected by a parameter.
 async fn delete(api: &Api, input: &Input<'_>) -> Answered {
     if input.get("delType") == Some("ids") {
         labelled(api, input)?;
@@ -162,7 +162,7 @@ fn worded(mut refused: Refused, version: Version) -> Refused {
     refused
 }
 
-/// Refuses the additional v1 operations if their compatibility switch is off.
+/// Rejects the additional v1 operations if their compatibility switch is off.
 fn labelled(api: &Api, input: &Input<'_>) -> Result<(), Fail> {
     match api.gone(Label::Console, input.path) {
         None => Ok(()),
@@ -235,7 +235,7 @@ fn not_present(input: &Input<'_>, name: &str) -> Fail {
     Fail::Written(Box::new(response::error(StatusCode::BAD_REQUEST, &text, input.path)))
 }
 
-/// The source of one of several writes.
+/// The author of a write that is one of several in a request.
 fn by_many(input: &Input<'_>) -> By {
     By { purpose: Purpose::OpenMany, ..by(input) }
 }
@@ -270,7 +270,7 @@ fn absent() -> Refused {
     Refused::new(Reason::NotFound, Code::ResourceNotFound, read::ABSENT)
 }
 
-/// Adds the headers that Nacos sends with contents.
+/// Adds the no-cache headers that Nacos sends with config content.
 fn uncached(reply: Reply) -> Reply {
     let reply = reply::and(reply, nacre_transport::http1::header::PRAGMA, "no-cache");
     reply::and(reply, nacre_transport::http1::header::EXPIRES, "Thu, 01 Jan 1970 00:00:00 GMT")

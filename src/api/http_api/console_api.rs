@@ -1,5 +1,5 @@
-//! What the console knows beyond Nacos: `/v3/console/nacre/…`. Where only the other nodes of the
-//! cluster know something, they are asked; those that do not answer are named in `silent`.
+//! The console's endpoints that Nacos does not have: `/v3/console/nacre/…`. Node-local data is
+//! gathered from the other nodes; those that do not respond are listed in `silent`.
 
 mod alerts;
 mod changes;
@@ -30,7 +30,7 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 pub use troubles::Kept;
 
-/// Answers a question about this node.
+/// Executes a query on this node.
 ///
 /// # Errors
 /// A core does not answer.
@@ -55,8 +55,9 @@ async fn own(api: &Api, question: &Question) -> Result<Value, Refused> {
     }
 }
 
-/// What is not given stays as it is. `metadata` sets keys; `removeMetadata`, a JSON array, removes
-/// keys that were set this way. A key that the client has registered gets its value back.
+/// Edits instances; omitted parameters are unchanged. `metadata` sets keys; `removeMetadata`, a
+/// JSON array, removes keys that were set this way. A key that the client has registered reverts to
+/// the client's value.
 async fn instances(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, places) = (input.name()?, instance::places(input)?);
     if places.is_empty() {
@@ -87,12 +88,12 @@ async fn instances(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(response::done(input.version))
 }
 
-/// Whether the client of a request may read this. Everybody may while logins are off.
+/// Whether the caller may read the resource. Always true if authentication is disabled.
 fn may_read(api: &Api, input: &Input<'_>, resource: &Resource<'_>) -> bool {
     api.may(input, Action::Read, resource)
 }
 
-/// An answer of another node that cannot be read counts as none.
+/// The rows of a node's reply; empty if it is malformed.
 fn rows(answer: &Value) -> &[Value] {
     answer["rows"].as_array().map_or(&[], Vec::as_slice)
 }

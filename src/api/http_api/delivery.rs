@@ -1,5 +1,5 @@
-//! Who has the newest state of a config or service, and how long each took: for the console. Nacos
-//! has no such list.
+//! Which clients have the latest state of a config or service, and each one's push latency. For the
+//! console; Nacos has no such list.
 
 use super::console_api::{Followed, everywhere};
 use super::input::Input;
@@ -25,7 +25,7 @@ struct Delivery {
     /// For a config: its MD5 on this node, or empty if it does not exist. A follower that lags
     /// behind compares its listeners with an old version.
     md5: Option<String>,
-    /// Those without the newest state are first.
+    /// Outdated clients, which are listed first.
     behind: Vec<Value>,
     others: Vec<Value>,
 }
@@ -44,7 +44,7 @@ pub(super) async fn of_config(api: &Api, key: ConfigKey) -> Outcome {
 pub(super) async fn of_service(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.name()?;
     let key = key_of(&name, false)?;
-    // Refuses names that are wrong, and services that are not there.
+    // Rejects invalid names and unknown services.
     api.ask(Call::Service { name, with_instances: false }).await?;
     everywhere(api, Followed::Service, [key.namespace(), key.group(), key.service()], false).await
 }

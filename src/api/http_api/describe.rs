@@ -4,8 +4,8 @@
 //! An operation lists its parameters in a short notation, one word each: `name!` is required, `:i`
 //! an integer, `:n` a number, `:b` a boolean, `@name` a header, `&name` a form field that may be
 //! too long for a URL, `%name` a file, `{}` a JSON body. `23/name` exists only in v2 and v3. Of two
-//! words with the same name, the first counts. A test omits each required parameter and checks that
-//! the server refuses the request.
+//! words with the same name, the first wins. A test omits each required parameter and checks that
+//! the server rejects the request.
 
 use super::admission::disabled_module;
 use super::route::Route;

@@ -1,5 +1,5 @@
-//! What nacos-coredns-plugin asks for (`ecosystem.md` 7), as Nacos 1.x answers it: its names of
-//! hosts are those of services.
+//! The endpoints that nacos-coredns-plugin uses (`ecosystem.md` 7), in the format of Nacos 1.x. Its
+//! domain names are service names.
 
 use super::input::Input;
 use super::{Api, Outcome, client, memory};
@@ -8,7 +8,7 @@ use nacre_shards::message::call::{Call, Name, Needs};
 use nacre_transport::http1::{StatusCode, reply};
 use serde_json::{Value, json};
 
-/// For how long the plugin keeps a list, as in Nacos.
+/// How long the plugin caches a list, as in Nacos.
 const CACHE_MS: u64 = 3_000;
 
 /// The names of all services, by namespace and without their groups.
@@ -16,7 +16,7 @@ pub(super) async fn names(api: &Api, input: &Input<'_>) -> Outcome {
     client::readable_services(api, input, "", ServiceKey::service).await?.into_reply("doms", input)
 }
 
-/// The instances of a service of the default group. `valid` is what `healthy` is today.
+/// The instances of a service of the default group. `valid` is the old name of `healthy`.
 pub(super) async fn instances(api: &Api, input: &Input<'_>) -> Outcome {
     api.facts.readiness.check_lists()?;
     let service = input.required("dom")?.to_owned();

@@ -1,5 +1,5 @@
-//! Decodes text files as editors save them: UTF-8, or what the byte-order mark says. The mark is
-//! removed. Without a mark no other encoding is guessed: GBK and Latin-1 cannot be told apart.
+//! Decodes text files: UTF-8, or the encoding that the byte-order mark indicates. The mark is
+//! removed. Without a mark no other encoding is guessed: GBK and Latin-1 are indistinguishable.
 
 use bytes::Bytes;
 use std::borrow::Cow;
@@ -27,7 +27,7 @@ pub fn unmarked(bytes: &[u8]) -> Cow<'_, [u8]> {
     text.map_or(Cow::Borrowed(bytes), |text| Cow::Owned(text.into_bytes()))
 }
 
-/// [`unmarked`] for a request body, which may be a file.
+/// [`decode_bom`] for a request body, which may be a file.
 pub fn unmarked_body(body: &Bytes) -> Bytes {
     match unmarked(body) {
         Cow::Borrowed(rest) => body.slice_ref(rest),

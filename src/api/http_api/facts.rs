@@ -1,4 +1,4 @@
-//! What the HTTP APIs of all cores share.
+//! Node information that the HTTP APIs of all cores share.
 
 use super::console_api::Kept;
 use super::{consul, ops};
@@ -51,11 +51,11 @@ pub struct Facts {
     pub discovery: bool,
     /// `None` if the Consul API is disabled.
     pub consul: Option<consul::Settings>,
-    /// Whether the console's pages are shown.
+    /// Whether the web console is served.
     pub pages: bool,
-    /// The names that browsers may use for this server, if it is open and on loopback alone.
+    /// The allowed `Host` names, if the server has no authentication and listens only on loopback.
     pub hosts: Option<Vec<String>>,
-    /// Services that need somebody, as last seen.
+    /// The cached scan for services that need attention.
     pub troubles: Kept,
     /// The values from which pushes are counted since the last reset.
     pub push_base: ops::PushBase,

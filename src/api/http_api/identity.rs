@@ -88,13 +88,13 @@ async fn make_known(api: &Api, user: &str) {
     let placeholder = format!("!{:032x}", rand::random::<u128>());
     let change = Change::CreateUser { name: user, hash: Secret(&placeholder) };
     if change.check().is_ok() {
-        // Errors are ignored: the user has no rights yet, and the next login tries again.
+        // Errors are ignored: the user has no permissions yet, and the next login tries again.
         let _ = propose(api, change).await;
     }
 }
 
-/// Creates the first administrator, which works once. Allowed from this machine, or with the token
-/// of the first start. Replacing the password of an existing user always requires the token.
+/// Creates the first administrator, which works once. Allowed from localhost, or with the bootstrap
+/// token. Replacing the password of an existing user always requires the token.
 pub(super) async fn first_administrator(api: &Api, input: &Input<'_>) -> Outcome {
     let has_token = input.get("token").is_some_and(|token| api.facts.first.opens(token));
     if !input.is_local() && !has_token {
@@ -187,7 +187,7 @@ async fn set_password(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(done(input, "update user ok!"))
 }
 
-/// Refuses users who have no password here.
+/// Rejects users whose password is managed externally.
 fn only_here(api: &Api, name: &str) -> Result<(), Refused> {
     let place = match api.authenticator.is_elsewhere(name) {
         false => return Ok(()),
@@ -284,9 +284,9 @@ pub(super) async fn permissions(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(done(input, text))
 }
 
-/// Only roles that somebody has can be given rights, as in Nacos. Users of an identity provider are
-/// not in the table, so their roles are held by one without a password, whose name none of them can
-/// have.
+/// As in Nacos, only roles that some user has can be granted permissions. Users of an identity
+/// provider are not in the table, so their roles are held by a placeholder user without a password,
+/// whose name none of them can have.
 async fn make_role_known(api: &Api, role: &str) -> Result<(), Refused> {
     let name = oidc::PREFIX;
     let all = api.authenticator.identities().kept();
@@ -294,7 +294,7 @@ async fn make_role_known(api: &Api, role: &str) -> Result<(), Refused> {
         return Ok(());
     }
     if all.user(name).is_none() {
-        // Another request may have made it meanwhile. If it is not there, the next step says so.
+        // Another request may have created it meanwhile. If it is missing, the next step fails.
         let _ = propose(api, Change::CreateUser { name, hash: Secret("") }).await;
     }
     propose(api, Change::AddRole { role, user: name }).await

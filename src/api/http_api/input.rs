@@ -43,11 +43,12 @@ pub struct Input<'a> {
     pub accept: Option<&'a str>,
     pub method: Method,
     pub headers: &'a HeaderMap,
-    /// A header says that a proxy has forwarded the request.
+    /// Whether a header indicates that a proxy has forwarded the request.
     pub forwarded: bool,
     /// The authenticated user, if the route requires one.
     pub who: Option<Rc<Claims>>,
-    /// Where the policy service allows what is about more than the parameters name.
+    /// The namespaces that the policy service allows, for operations that access more than the
+    /// resource they name.
     pub reach: Reach,
 }
 
@@ -90,7 +91,7 @@ impl Input<'_> {
         self.files.iter().find(|part| part.name == name)
     }
 
-    /// Whether the request comes from this machine and was not forwarded by a proxy.
+    /// Whether the request comes from loopback and was not forwarded by a proxy.
     pub fn is_local(&self) -> bool {
         self.source.is_loopback() && !self.forwarded
     }

@@ -96,8 +96,8 @@ pub(super) async fn detail(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(response::json_of(input.version, out.into()))
 }
 
-/// SDKs do not check readiness, but they try the next server after a 503. Other callers may be
-/// inspecting this very node.
+/// SDKs do not check readiness, but they try the next server after a 503. Other callers may want to
+/// inspect this particular node.
 fn check_complete(api: &Api, input: &Input<'_>) -> Result<(), Refused> {
     if is_sdk(input.agent) { api.facts.readiness.check_lists() } else { Ok(()) }
 }

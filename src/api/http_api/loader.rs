@@ -20,8 +20,8 @@ use nacre_transport::http1::{StatusCode, reply};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
-/// Connections in one response, about a kilobyte each. With more of them the request is refused,
-/// and the error names a command that lists them in pages.
+/// Connections in one response, about a kilobyte each. Above this the request is rejected, and the
+/// error names a command that lists them in pages.
 const SHOWN_MAX: usize = 10_000;
 
 /// Prefix of labels that describe the application.

@@ -293,8 +293,8 @@ fn decided(answer: Answer) -> Result<(), Refused> {
     }
 }
 
-/// Responds with `true`. In v1 a refused change gives `false`, except for missing parameters and an
-/// unavailable store.
+/// Responds with `true`. In v1 a rejected change gives `false`, except for missing parameters and
+/// an unavailable store.
 fn said(input: &Input<'_>, outcome: Result<(), Refused>) -> Outcome {
     let bare = |text: &'static str| -> Reply { reply::json(StatusCode::OK, text) };
     match (outcome, input.version) {

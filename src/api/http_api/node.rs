@@ -72,7 +72,7 @@ pub(super) fn state_map(api: &Api) -> String {
         "external_database": facts.database.is_some().to_string(),
     });
     if let Some(oidc) = &policy.oidc {
-        // For the console's page of logins.
+        // For the console's login page.
         state["oidc_login"] = (!oidc.rules.redirect_uri.is_empty()).to_string().into();
         state["local_login"] = oidc.rules.local_users.to_string().into();
     }

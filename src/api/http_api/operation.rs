@@ -54,7 +54,7 @@ pub enum ConfigRead {
 pub enum Requirement {
     /// The caller is always anonymous.
     Nothing,
-    /// The handler shows no resource, or checks the permission for each one.
+    /// The handler returns no resource, or checks the permission for each one.
     Authentication,
     /// The route's permission for its [`Target`].
     Permission,
@@ -108,12 +108,12 @@ pub enum Format {
     Json,
     /// `{"code","message","data"}`, with code 0 for success.
     Envelope,
-    /// The same, with code 200 for success.
+    /// Like `Envelope`, with code 200 for success.
     RestResult,
     Zip,
 }
 
-/// Routes of one operation. One more is a compile error.
+/// Maximum routes of one operation. Exceeding it is a compile error.
 const ROUTES_MAX: usize = 6;
 
 /// A method and path that lead to an operation.
@@ -135,14 +135,14 @@ pub struct Operation {
     pub target: Target,
     /// A request without credentials is exempt from the requirement.
     pub allows_anonymous: bool,
-    /// Whether a request accesses more resources than its target. The policy service is then asked
-    /// which ones the caller may access; otherwise the handler sees no others.
+    /// Whether a request accesses more resources than its target. The policy service is then
+    /// queried for those that the caller may access; the handler sees no others.
     pub exceeds_target: fn(&Input<'_>) -> bool,
     /// `None`: the method and the permission decide.
     pub effect: Option<Effect>,
     /// `None` if every function mode serves it.
     pub module: Option<Module>,
-    /// If not, its paths are unknown.
+    /// If false, its paths respond with 404.
     pub is_enabled: fn(&Facts) -> bool,
     /// The point whose rule limits its rate (`wire/plugins.md` 7.4).
     pub point: Option<Point>,
@@ -355,7 +355,7 @@ pub(super) mod prelude {
     pub use nacre_node::rate_limit::Point;
     pub use nacre_node::telemetry::histogram::HttpRequest;
 
-    /// Nacos requires no permission; see `rights::need`.
+    /// Nacos requires no permission; see `permissions::need`.
     pub const FREE: Access = None;
     pub const READ: Access = Some((Action::Read, Scope::Open));
     pub const WRITE: Access = Some((Action::Write, Scope::Open));

@@ -54,7 +54,7 @@ pub(super) async fn set_switch(api: &Api, input: &Input<'_>) -> Outcome {
 }
 
 async fn propose(api: &Api, entry: &str, value: &str) -> Result<(), Refused> {
-    // Invalid values are refused before they are written to the log.
+    // Invalid values are rejected before they are written to the log.
     Switches::default().set(entry, value).map_err(Refused::invalid)?;
     let command = Command::SetSwitch { entry, value }.encode();
     match api.ask(Call::Propose(command)).await? {

@@ -200,7 +200,7 @@ async fn raft(api: &Api, input: &Input<'_>) -> Outcome {
         "nacos_config",
     ];
     let given = |name: &str| input.get(name).map(str::to_owned);
-    // The same client sends a form here, too.
+    // nacos-maintainer-client 3.1 sends a form here, too.
     let asked = match given("command") {
         Some(command) => {
             let (group_id, value) = (given("groupId"), given("value"));

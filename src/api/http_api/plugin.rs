@@ -127,7 +127,7 @@ fn detail(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
     Ok(detail)
 }
 
-/// On which members a plugin is enabled.
+/// Whether a plugin is enabled, for each member.
 async fn availability(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
     let id = find(api, input)?.id();
     let members = members(api, input).await?.into_iter();

@@ -110,7 +110,7 @@ pub fn failure(status: StatusCode, code: Code, text: Option<&str>) -> Reply {
     reply::json(status, out)
 }
 
-/// The HTTP status for a refusal.
+/// The HTTP status for a rejection.
 pub fn status_of(reason: Reason) -> StatusCode {
     StatusCode::from_u16(reason.number()).expect("the numbers are those of HTTP statuses")
 }
@@ -142,7 +142,7 @@ pub fn error(status: StatusCode, message: &str, path: &str) -> Reply {
     reply::json(status, out)
 }
 
-/// The beginning of a path, as repeated in responses.
+/// The truncated path that is echoed in responses.
 pub fn echoed(path: &str) -> &str {
     &path[..path.floor_char_boundary(ECHO_BYTES_MAX)]
 }

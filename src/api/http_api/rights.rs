@@ -38,8 +38,8 @@ pub(super) async fn allowed(
     }
     let claims = match is_guarded(api, need) && !is_anonymous(route, input) {
         true => Some(api.authenticator.prove(&input.credentials(), input.source).await?),
-        // While authentication is off, only local clients may manage users: otherwise anybody could
-        // create an administrator before it is turned on.
+        // While authentication is off, only local clients may manage users: otherwise any client
+        // could create an administrator before it is turned on.
         false if is_management(route) && !input.is_local() => return Err(Denial::Forbidden),
         false => None,
     };
@@ -62,16 +62,16 @@ fn is_anonymous(route: &Route, input: &Input<'_>) -> bool {
     route.operation.allows_anonymous && input.credentials() == nacre_auth::Credentials::default()
 }
 
-/// The source of a request, as the policy service is told.
+/// The source of a request, as sent to the policy service.
 pub(super) fn from(input: &Input<'_>) -> (IpAddr, Via) {
     (input.source, Via::Http)
 }
 
-/// What the policy service allows somebody whose request is about more than its parameters name. A
-/// handler that looks at several things without this sees none where that service decides.
+/// What the policy service allows for a request that accesses more resources than its parameters
+/// name. Without this, a handler sees none of the resources that the policy service controls.
 ///
 /// # Errors
-/// The service has too many questions already.
+/// Too many checks are pending at the policy service.
 pub(super) async fn reach(api: &Api, route: &Route, input: &Input<'_>) -> Result<Reach, Denial> {
     if !(route.operation.exceeds_target)(input) || is_free(route, &input.method) {
         return Ok(api.authenticator.unknown_reach());
@@ -83,8 +83,8 @@ pub(super) async fn reach(api: &Api, route: &Route, input: &Input<'_>) -> Result
     api.authenticator.reach(input.who.as_deref(), from(input), actions).await
 }
 
-/// Whether authentication is on for this requirement. On the console's own port, the console's
-/// switch also covers all routes that require a right under another switch (`auth.md` 1).
+/// Whether authentication is on for this requirement. On the console's port, the console's switch
+/// also covers all routes that require a permission under another switch (`auth.md` 1).
 fn is_guarded(api: &Api, need: Need) -> bool {
     let of_console = api.is_console && api.authenticator.guards(Scope::Console);
     match need {
@@ -134,7 +134,7 @@ fn need(route: &Route, method: &Method) -> Need {
         _ if is_management(route) => Need::Right(Scope::Admin, action_of(method)),
         (Requirement::Authentication, Some((_, scope))) => Need::Login(scope),
         (_, Some((action, scope))) => Need::Right(scope, action),
-        // Nacos requires nothing here. This server requires a login to read, and the right to
+        // Nacos requires nothing here. This server requires a login to read, and a permission to
         // write.
         (_, None) => match action_of(method) {
             Action::Read => Need::Login(Scope::Clients),

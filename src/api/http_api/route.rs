@@ -1,10 +1,10 @@
 //! The route table's types, and how a request is matched to a route.
 //!
 //! Paths are compared byte by byte, never decoded or normalised, so no encoding of a path can
-//! bypass the rights of its route. One trailing slash is ignored. A segment in braces matches any
-//! text without a slash and becomes a parameter of that name. `{*path}` at the end matches the rest
-//! of the path, if no other route does. One route is at the root instead of below the context path;
-//! it is tried last.
+//! bypass the permission of its route. One trailing slash is ignored. A segment in braces matches
+//! any text without a slash and becomes a parameter of that name. `{*path}` at the end matches the
+//! rest of the path, if no other route does. One route is at the root instead of below the context
+//! path; it is tried last.
 
 use super::operation::{Operation, Target};
 use nacre_transport::http1::Method;
@@ -82,7 +82,7 @@ pub enum Scope {
     Inner,
 }
 
-/// The right that a route requires; `None` if it requires none.
+/// The permission that a route requires; `None` if it requires none.
 pub type Access = Option<(Action, Scope)>;
 
 /// The version of the API that a path belongs to. It decides the format of responses and errors.

@@ -16,7 +16,7 @@ pub enum ServiceForm {
     Whole,
     /// An item of a list: the numbers of instances and of healthy ones.
     Line,
-    /// The same for the console, with the numbers of disabled and of available instances.
+    /// Like `Summary`, with the numbers of disabled and of available instances, for the console.
     ConsoleLine,
     /// v1's catalog: the service, then its clusters.
     Catalog,
@@ -128,7 +128,7 @@ fn map(service: &ServiceDetail, whole: bool) -> Vec<u8> {
     out
 }
 
-/// `triggerFlag`: so few instances are healthy that all are shown healthy.
+/// `triggerFlag`: the protection threshold is reached, so all instances are returned as healthy.
 fn line(service: &ServiceDetail, for_console: bool) -> Vec<u8> {
     let mut out = Vec::new();
     put(&mut out, "{\"name\":", service.key.service());

@@ -11,7 +11,7 @@ use regex::bytes::{Regex, RegexBuilder};
 /// Names that one request to the directory returns.
 const PAGE_NAMES: i64 = 8_192;
 
-/// Limits of a regular expression. Beyond them, it is searched as a text.
+/// Limits of a regular expression. Beyond them, it is searched as a plain substring.
 const PATTERN_BYTES_MAX: usize = 512;
 const COMPILED_BYTES_MAX: usize = 256 * 1024;
 const NESTING_MAX: u32 = 16;
@@ -24,15 +24,15 @@ pub struct ServicePattern {
 }
 
 impl ServicePattern {
-    /// Moves the group and the name out of `name`, unless both are plain texts.
+    /// Moves the group and the name out of `name`, unless both are plain strings.
     pub fn take(name: &mut Name, case: Case) -> Option<Self> {
         let texts = [&mut name.group, &mut name.service];
         let has_syntax = texts.iter().any(|text| text.contains(|it| r"\.+*?()|[{^$".contains(it)));
         has_syntax.then(|| Self { texts: texts.map(std::mem::take), case })
     }
 
-    /// The number and one page of the services whose group and name each contain their text, or a
-    /// match of it.
+    /// The count and one page of the services whose group and name each match their pattern, as a
+    /// substring or as a regular expression.
     pub async fn page(
         self,
         mut services: Vec<ServiceKey>,

@@ -1,8 +1,8 @@
-//! Logins to the console by an OpenID provider (`auth.md` 17): the browser is sent there, comes
-//! back with a code, and its page exchanges that for a token of this server.
+//! Console login through an OpenID provider (`auth.md` 17): the browser is redirected to it,
+//! returns with an authorization code, and the page exchanges the code for a token of this server.
 //!
-//! Nothing about a login is stored here. What belongs to it is derived from a random text in a
-//! cookie that only this browser has and no script can read. The token is never part of an address.
+//! The server stores no login state. It is derived from a random value in an HttpOnly cookie. The
+//! token never appears in a URL.
 
 use super::identity::{login_reply, of_denial};
 use super::input::Input;
@@ -17,7 +17,7 @@ use nacre_transport::http1::StatusCode;
 use nacre_transport::http1::header::{self, HeaderValue};
 use nacre_transport::http1::reply::{self, Reply};
 
-/// How long somebody may take to log in at the provider, seconds.
+/// Time limit for logging in at the provider, in seconds.
 const PATIENCE_S: u32 = 600;
 
 pub(super) fn provider(api: &Api) -> Result<&Oidc, Refused> {
@@ -50,8 +50,8 @@ pub(super) async fn begin(api: &Api, oidc: &Oidc) -> Outcome {
     Ok(with_cookie(moved(&address), oidc, &attempt.cookie(), PATIENCE_S))
 }
 
-/// The code goes on in the part of the address that browsers keep to themselves. The address of the
-/// page is relative: a proxy may have put this server below another folder.
+/// Passes the code on in the URL fragment, which browsers do not send to servers. The URL is
+/// relative, because a proxy may serve this server under a path prefix.
 pub(super) fn come_back(input: &Input<'_>) -> Outcome {
     let mut address = "../../../#/login".to_owned();
     let mut between = '?';
@@ -96,7 +96,7 @@ fn moved(address: &str) -> Reply {
     reply::and(reply, header::REFERRER_POLICY, "no-referrer")
 }
 
-/// With the prefix, browsers take the cookie from this host and over TLS alone.
+/// With the `__Host-` prefix, browsers accept the cookie only from this host and over TLS.
 fn cookie_name(oidc: &Oidc) -> &'static str {
     if is_over_tls(oidc) { "__Host-nacre-login" } else { "nacre-login" }
 }

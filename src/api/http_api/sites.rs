@@ -1,19 +1,19 @@
-//! Pages of other sites must not write through a visitor's browser: it may reach a server that they
-//! do not, and on one without logins that would be enough.
+//! Protection against CSRF and DNS rebinding. A visitor's browser may reach a server that the
+//! attacking site cannot, which suffices if authentication is off.
 
 use http::request::Parts;
 use nacre_transport::http1::{Method, header};
 use std::net::IpAddr;
 
-/// The console's own requests have this header. Pages of another site cannot add it without asking
-/// this server first, which refuses.
+/// The console's requests have this header. A cross-origin page cannot add it without a CORS
+/// preflight, which this server rejects.
 const OWN: &str = "x-nacre";
 
-/// Refuses what a page of another site may have a visitor's browser do. `hosts`: the names of a
-/// server that is open, and on loopback alone.
+/// Rejects cross-site writes and unknown host names. `hosts`: the allowed names, if the server has
+/// no authentication and listens only on loopback.
 ///
 /// # Errors
-/// The reason, for whoever sees it.
+/// The reason for the rejection.
 pub fn check(head: &Parts, hosts: Option<&[String]>) -> Result<(), &'static str> {
     if writes_from_elsewhere(head) {
         return Err("cross-site write requests are not allowed");
@@ -26,8 +26,8 @@ pub fn check(head: &Parts, hosts: Option<&[String]>) -> Result<(), &'static str>
     }
 }
 
-/// Whether a browser uses an unknown name for this server. Any site can point a name of its own to
-/// the loopback address, and then read and write here as if it were our page.
+/// Whether a browser uses an unknown name for this server. Any site can point its own name at the
+/// loopback address (DNS rebinding), and then read and write here as a same-origin page.
 fn is_strange(head: &Parts, hosts: &[String]) -> bool {
     // A header that all browsers send and no page can leave out.
     if !head.headers.contains_key(header::ACCEPT_LANGUAGE) {
@@ -47,8 +47,8 @@ fn is_strange(head: &Parts, hosts: &[String]) -> bool {
     !is_own
 }
 
-/// Whether a request would change something, and a browser sends it for a page of another site.
-/// Clients that are no browsers send none of these headers.
+/// Whether a browser sends a write on behalf of another site's page. Non-browser clients send none
+/// of these headers.
 fn writes_from_elsewhere(head: &Parts) -> bool {
     if [Method::GET, Method::HEAD, Method::OPTIONS].contains(&head.method) {
         return false;
@@ -56,7 +56,7 @@ fn writes_from_elsewhere(head: &Parts) -> bool {
     let text = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok());
     match text("sec-fetch-site") {
         Some(site) => site == "cross-site" || site == "same-site",
-        // Browsers leave it out over plain HTTP, except on this machine.
+        // Browsers omit it over plain HTTP, except to localhost.
         None => match text(header::ORIGIN.as_str()) {
             Some(origin) => {
                 let host = text(header::HOST.as_str()).unwrap_or_default();

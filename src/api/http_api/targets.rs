@@ -23,8 +23,8 @@ use nacre_shards::naming::host::Host;
 use nacre_transport::http1::{DeadlineExtension, StatusCode, gzip, reply};
 use std::collections::BTreeMap;
 
-/// Bytes of one list: some 400,000 instances with a few labels each. A longer one is refused with
-/// the advice to query by namespace; Prometheus keeps its previous targets then.
+/// Bytes of one list: about 400,000 instances with a few labels each. A longer one is rejected with
+/// the advice to query by namespace; Prometheus then keeps its previous targets.
 const LIST_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// A longer list is streamed.

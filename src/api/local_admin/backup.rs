@@ -1,7 +1,7 @@
 //! `nacre backup`: writes the replicated state, as of one position of the log, to a directory with
 //! a manifest of checksums.
 //!
-//! The node only reads: its storage thread returns the pieces of a checkpoint one at a time, and
+//! The node only reads: its storage thread returns the chunks of a checkpoint one at a time, and
 //! later checkpoints do not change them. The tool writes the files, under a temporary name until
 //! they are complete and synced. So a slow or full backup disk does not affect the node, and a
 //! directory with the final name is a complete backup.
@@ -28,10 +28,10 @@ use std::path::{Path, PathBuf};
 /// The file with the checksums.
 pub const MANIFEST: &str = "manifest.json";
 
-/// The file with the records: pieces preceded by their lengths, each with its own checksum.
+/// The file with the records: length-prefixed chunks, each with its own checksum.
 pub const STATE: &str = "state.nacre";
 
-/// Format version of both files; others are refused. An encrypted backup has the second one.
+/// Format version of both files; others are rejected. An encrypted backup has the second one.
 pub const FORMAT: u32 = 1;
 pub const ENCRYPTED_FORMAT: u32 = 2;
 
@@ -41,7 +41,7 @@ pub const STALE: u8 = 7;
 /// A larger file is not a manifest.
 pub(super) const MANIFEST_BYTES_MAX: u64 = 1 << 20;
 
-/// Bytes of the length before each piece.
+/// Size of a chunk's length prefix.
 pub const LENGTH_BYTES: usize = 4;
 
 /// Describes a backup.
@@ -63,11 +63,11 @@ pub struct Manifest {
     pub bytes: u64,
     /// The checksum of [`STATE`].
     pub sha256: String,
-    /// The key that encrypts its pieces; `None` if they are in plain text.
+    /// The key that encrypts its chunks; `None` if they are plaintext.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<Envelope>,
-    /// The database that has the node's configs, namespaces and users: they are not in here. Not
-    /// covered by the manifest's own checksum, since older versions do not know it.
+    /// The external database with the node's configs, namespaces and users, which the backup lacks.
+    /// Not covered by the manifest's checksum, because older versions do not know this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<String>,
     /// Why the backup may lack acknowledged writes. It has a checksum of its own, so that older
@@ -103,7 +103,7 @@ pub enum ManifestError {
 }
 
 impl Manifest {
-    /// The same numbers in the form that the store uses.
+    /// The record counts and digests in the form that the store uses.
     ///
     /// # Errors
     /// A digest that is not a hexadecimal number.
@@ -177,7 +177,7 @@ fn sum(manifest: &Manifest) -> Result<String, serde_json::Error> {
     Ok(hex::encode(Sha256::digest(serde_json::to_vec(&known)?)))
 }
 
-/// The node's part: sends a description of the backup and then its pieces. `stale` is the reason
+/// The node's side: sends a description of the backup and then its chunks. `stale` is the reason
 /// why they may lack acknowledged writes.
 ///
 /// # Errors
@@ -209,14 +209,14 @@ pub async fn write(group: &Group<Replica>, stale: Option<&str>, out: &mut impl O
     Ok(json!({ "pieces": pieces }))
 }
 
-/// The tool's part: writes a backup directory.
+/// The tool's side: writes a backup directory.
 #[derive(Debug)]
 pub struct BackupWriter {
     target: PathBuf,
     draft: PathBuf,
     file: File,
     sum: Sha256,
-    /// Encrypts the pieces.
+    /// Encrypts the chunks.
     vault: Option<Vault>,
     head: Option<Value>,
     clock: Option<Value>,
@@ -265,10 +265,10 @@ impl BackupWriter {
         Ok(Self { target, draft, file, sum, vault, head, clock: None, pieces, bytes, is_done })
     }
 
-    /// Called at the end of the answer: syncs the files and gives the directory its final name.
+    /// Called at the end of the response: syncs the files and gives the directory its final name.
     ///
     /// # Errors
-    /// The answer is incomplete, or writing has failed.
+    /// The response is incomplete, or writing has failed.
     pub fn finish(
         mut self,
         done: &Value,

@@ -1,5 +1,5 @@
-//! The tool's end of the socket: sends one request and reads the answer. Blocks, because it runs in
-//! a process of its own.
+//! The client of the admin socket: sends one request and reads the response. It blocks, because it
+//! runs in its own process.
 
 use super::socket;
 use super::wire::{Answered, LINE_BYTES_MAX, Line, PIECE_BYTES_MAX, Refusal, Request, Sink};
@@ -11,7 +11,7 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-/// Time limit for the next line of an answer. A busy node needs less.
+/// Timeout for the next line of a response. Even a busy node needs less.
 const LINE_WITHIN: Duration = Duration::from_secs(60);
 
 /// Connects to the node that runs on a data directory; `None` if there is none.
@@ -21,8 +21,8 @@ const LINE_WITHIN: Duration = Duration::from_secs(60);
 pub fn connect(data: &Path) -> io::Result<Option<UnixStream>> {
     let (path, _folder) = socket::address(data)?;
     match UnixStream::connect(path) {
-        // After a process was killed, its io_uring and the sockets in it stay open for a moment. So
-        // check that the process exists, or no answer would come.
+        // After a process is killed, its io_uring and the sockets in it stay open for a moment. So
+        // check that the process exists, or no response would come.
         Ok(stream) => match peer::credentials(&stream)?.pid.map(test_kill_process) {
             Some(Err(Errno::SRCH)) => Ok(None),
             _ => Ok(Some(stream)),
@@ -34,10 +34,10 @@ pub fn connect(data: &Path) -> io::Result<Option<UnixStream>> {
     }
 }
 
-/// Sends a request and passes the parts of the answer to the sink.
+/// Sends a request and passes the parts of the response to the sink.
 ///
 /// # Errors
-/// The node refused the request; there is no answer in time; the sink failed.
+/// The node rejected the request, the response timed out, or the sink failed.
 pub fn ask(stream: UnixStream, request: &Request, sink: &mut dyn Sink) -> Answered {
     let lost = |error: io::Error| {
         let what = match error.kind() {
@@ -53,7 +53,8 @@ pub fn ask(stream: UnixStream, request: &Request, sink: &mut dyn Sink) -> Answer
     let mut question = serde_json::to_vec(request).map_err(|error| lost(error.into()))?;
     question.push(b'\n');
     match (&stream).write_all(&question) {
-        // The node closes without reading when too many clients are connected. Its answer says so.
+        // The node closes without reading when too many clients are connected. Its response reports
+        // that.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
         written => written.map_err(lost)?,
     }

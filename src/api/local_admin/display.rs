@@ -1,4 +1,4 @@
-//! Formats answers for a terminal: tables, units, times. Removes control characters, because
+//! Formats responses for a terminal: tables, units, times. Removes control characters, because
 //! clients choose the names.
 
 use serde_json::Value;

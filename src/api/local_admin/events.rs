@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::io::{self, Write};
 
-/// Tools that may follow events at a time: the others must get through to the node.
+/// Maximum concurrent event watchers; leaves connections for other admin commands.
 pub const FOLLOWERS_MAX: usize = super::socket::ADMIN_CLIENTS_MAX / 2;
 
-/// The name of each kind, for people and programs.
+/// The name of each kind, in text and JSON output.
 const KINDS: [&str; 6] = [
     "instance-registered",
     "instance-updated",
@@ -25,7 +25,7 @@ const KINDS: [&str; 6] = [
 
 const _: () = assert!(KINDS.len() == Kind::ALL.len());
 
-/// Sends events until the tool ends.
+/// Streams events until the tool disconnects.
 pub async fn follow(handler: &AdminHandler, wanted: &Watched, out: &mut impl Out) -> Answered {
     let _permit = handler.follower().ok_or_else(|| {
         Refusal::no(format!(
@@ -50,7 +50,7 @@ pub async fn follow(handler: &AdminHandler, wanted: &Watched, out: &mut impl Out
     let mut batch = Batch { events: Vec::new(), is_lost: false };
     loop {
         let events: Vec<_> = batch.events.iter().map(|event| described(event)).collect();
-        // Without events too: only a write shows that the tool has ended.
+        // Sent even without events: only a write detects that the tool has exited.
         out.part(json!({ "events": events, "lost": batch.is_lost, "resume": reader.resume() }))
             .await?;
         batch = reader.next().await.map_err(refused)?;
@@ -97,11 +97,11 @@ fn described(event: &Event) -> Value {
     told
 }
 
-/// Prints events as they come: a line each, as JSON if wanted.
+/// Prints events as they arrive, one per line, optionally as JSON.
 pub struct Printer<W> {
     out: W,
     as_json: bool,
-    /// The reader of the output has gone, such as `head`.
+    /// The reader of the output, such as `head`, has exited.
     pub is_closed: bool,
 }
 
@@ -148,7 +148,7 @@ impl<W: Write> Sink for Printer<W> {
     }
 }
 
-/// One event for people.
+/// Formats one event as human-readable text.
 fn line(event: &Value) -> String {
     let field = |name: &str| display::plain(&event[name]);
     let at = event["unix_ms"].as_u64().map(display::time).unwrap_or_default();

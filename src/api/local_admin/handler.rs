@@ -1,6 +1,5 @@
-//! Answers administration requests on a running node. Runs on the Raft core and queries the other
-//! cores through the mesh, in bounded steps. Cores that do not answer in time are listed in the
-//! answer.
+//! Handles admin requests on a running node. Runs on the Raft core and queries the other cores
+//! through the mesh, in bounded steps. Cores that time out are listed in the response.
 
 use super::wire::{Answered, MemberChange, Out, Refusal, Request};
 use super::{audit, backup, events, lists, staleness, status, trace, users};
@@ -33,7 +32,7 @@ pub struct Configured {
     pub engine: &'static str,
     /// Why it is not io_uring, if the setting is "auto".
     pub engine_why: Option<String>,
-    /// Clients must log in.
+    /// Whether clients must authenticate.
     pub has_logins: bool,
     pub known_passwords: Arc<KnownPasswords>,
     /// HTTP connections of all cores.
@@ -42,7 +41,7 @@ pub struct Configured {
     pub reserve_bytes: u64,
 }
 
-/// What the answers are built from.
+/// The node components that the admin handler uses.
 pub struct Parts {
     pub configured: Configured,
     pub readiness: Readiness,
@@ -62,12 +61,12 @@ pub struct Parts {
 /// Resumes the paused deletions of the Kubernetes sync, and returns their number.
 pub type ConfirmDeletions = Box<dyn Fn() -> usize>;
 
-/// Answers requests on the Raft core; cheap to clone.
+/// Handles admin requests on the Raft core; cheap to clone.
 #[derive(Clone)]
 pub struct AdminHandler {
     pub parts: Rc<Parts>,
     core_query: CoreQuery,
-    /// One reference for each tool that follows events, and this one.
+    /// The reference count is the number of event watchers plus one.
     followers: Rc<()>,
 }
 
@@ -81,10 +80,10 @@ impl AdminHandler {
         Ok(Self { parts: Rc::new(parts), core_query, followers: Rc::default() })
     }
 
-    /// Answers one request.
+    /// Handles one request.
     ///
     /// # Errors
-    /// The request is refused, has failed, or cannot be answered now.
+    /// The request is rejected, has failed, or cannot be served now.
     pub async fn answer(&self, request: Request, out: &mut impl Out) -> Answered {
         match request {
             Request::Status => Ok(status::of(self).await),
@@ -128,7 +127,7 @@ impl AdminHandler {
         self.parts.durable.group().ok_or_else(starting)
     }
 
-    /// To be kept while a tool follows events; `None` if [`events::FOLLOWERS_MAX`] do.
+    /// A permit for one event watcher; `None` if there are [`events::WATCHERS_MAX`] already.
     pub fn follower(&self) -> Option<Rc<()>> {
         let is_free = Rc::strong_count(&self.followers) <= events::FOLLOWERS_MAX;
         is_free.then(|| self.followers.clone())
@@ -139,12 +138,12 @@ impl AdminHandler {
         self.core_query.cores()
     }
 
-    /// Queries one core; `None` if it does not answer in time.
+    /// Queries one core; `None` on a timeout.
     pub async fn look(&self, core: Core, look: Inspection) -> Option<InspectionReply> {
         self.core_query.look(core, look).await
     }
 
-    /// Adds up the counters of all cores, in the order of the query. Cores that do not answer are
+    /// Adds up the counters of all cores, in the order of the query. Cores that do not respond are
     /// left out.
     pub async fn sum(&self, len: usize, look: impl Fn() -> Inspection) -> Vec<u64> {
         self.core_query.sum(len, look).await

@@ -10,7 +10,7 @@ use nacre_storage::raft::types::{LogId, Membership, term_of};
 use serde_json::{Value, json};
 use std::path::Path;
 
-/// Describes the files in a folder as text or JSON. Returns the text and an exit code.
+/// Describes the files in a directory as text or JSON. Returns the text and an exit code.
 pub fn inspect(folder: &Path, as_json: bool) -> (String, u8) {
     let looked = open_files(Folder::existing(folder));
     let seen = match looked.and_then(|files| look(&*files, Thoroughness::Quick)) {

@@ -17,7 +17,7 @@ pub fn limit(name: &str) -> &str {
     }
 }
 
-/// What a record of a table is.
+/// The display name of a table's records.
 pub fn table(name: &str) -> &str {
     match name {
         "gray" => "gray release",

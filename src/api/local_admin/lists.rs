@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use std::fmt::Write;
 use std::sync::Arc;
 
-/// The position where a list continues: two numbers, opaque to the caller.
+/// Parses the cursor of a list: two numbers, opaque to the caller.
 fn place(listing: &Listing) -> Result<(u32, u32), Refusal> {
     let Some(text) = &listing.from else { return Ok((0, 0)) };
     let parsed = text.split_once('.').and_then(|(a, b)| Some((a.parse().ok()?, b.parse().ok()?)));
@@ -44,9 +44,9 @@ fn ended(next: Option<(u32, u32)>, silent: &[u16]) -> Value {
     json!({ "next": next.map(|(major, minor)| format!("{major}.{minor}")), "silent_cores": silent })
 }
 
-/// Queries one core after the other, from where the listing begins, until enough rows are found.
-/// `sends` sends the result of one query. It returns the number of rows, and where the next query
-/// on the same core begins.
+/// Queries the cores in turn, starting at the listing's cursor, until enough rows are found. `send`
+/// sends the result of one query. It returns the number of rows, and where the next query on the
+/// same core begins.
 async fn each(
     handler: &AdminHandler,
     listing: &Listing,
@@ -76,7 +76,7 @@ async fn each(
 }
 
 /// The number of rows, and the position after the last one; `None` if the core gave an unexpected
-/// answer.
+/// reply.
 type Sent = Option<(usize, Option<u32>)>;
 
 /// The services of all cores, each with its number of subscribers.

@@ -1,6 +1,6 @@
-//! Answers requests from the files of a stopped node, whose lock the caller holds. The store is
-//! opened as a node would open it, for the time of the answer. Requests that only read do not
-//! change the files. What exists only in the memory of a running node is refused with a message.
+//! Handles requests from the files of a stopped node, whose lock the caller holds. The store is
+//! opened as a node would open it, for the duration of the request. Read-only requests do not
+//! change the files. Requests for a running node's in-memory state are rejected.
 
 use super::wire::{Answered, Direct, Refusal, Request, Sink};
 use super::{backup, lists, outside, staleness, status, users};
@@ -18,10 +18,10 @@ use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// Answers a request from the files.
+/// Handles a request from the files.
 ///
 /// # Errors
-/// The store cannot be opened or is damaged; the files do not contain the answer.
+/// The store cannot be opened or is corrupt, or the files do not contain the data.
 pub fn answer(data: &Path, request: &Request, sink: &mut dyn Sink) -> Answered {
     let only_running = |what: &str| {
         Err(Refusal::unseen(format!(

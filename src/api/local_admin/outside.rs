@@ -1,12 +1,12 @@
-//! The name of the external database, in a file of the data directory. So commands about a node
-//! know what is not in its files, also while it is stopped.
+//! Records the name of the external database in a file of the data directory, so that admin
+//! commands know what the node's files lack, even while it is stopped.
 
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
 const FILE: &str = "database";
 
-/// Notes which database the node uses; `None`: it has a store of its own.
+/// Records which database the node uses; `None` for the embedded store.
 ///
 /// # Errors
 /// The file cannot be written or removed.

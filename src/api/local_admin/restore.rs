@@ -73,10 +73,10 @@ pub fn verify(backup: &Path, kms: Option<&Kms>) -> Result<(Manifest, Key), Refus
     Ok((manifest, key))
 }
 
-/// What decrypts the pieces of a backup; `None` if they are in plain text.
+/// The key that decrypts the chunks of a backup; `None` if they are plaintext.
 pub type Key = Option<Arc<DataKey>>;
 
-/// `kms`: the key service here, if the one that the backup names has another socket.
+/// `kms` overrides the key service that the backup names, for example if its socket has moved.
 fn key_of(manifest: &Manifest, kms: Option<&Kms>) -> io::Result<Key> {
     let Some(envelope) = &manifest.key else { return Ok(None) };
     let kms = kms.cloned().unwrap_or_else(|| Kms::new(envelope.kms.clone()));
@@ -156,7 +156,7 @@ fn new_vault(manifest: &Manifest, data: &Path, options: &Options<'_>) -> io::Res
     }
 }
 
-/// The clock file of a data directory. Like the node, backups do without one that is unreadable.
+/// The clock file of a data directory. Like the node, backups ignore an unreadable one.
 pub(super) fn read_clock(data: &Path) -> Option<Value> {
     serde_json::from_slice(&fs::read(data.join(CLOCK_FILE)).ok()?).ok()
 }
@@ -201,7 +201,7 @@ pub(super) fn create_draft(
     Ok(draft)
 }
 
-/// Reads the pieces of a backup and computes their checksum.
+/// Reads the chunks of a backup and computes their checksum.
 struct Pieces {
     file: BufReader<File>,
     key: Key,

@@ -1,5 +1,5 @@
-//! The socket in the data directory, served by one core. The number of clients is limited; each
-//! sends one request and has a limited time to send it and to read the answer.
+//! The admin socket in the data directory, served by one core. The number of clients is limited;
+//! each sends one request, with timeouts for sending it and for reading the response.
 
 use super::audit;
 use super::handler::AdminHandler;
@@ -30,7 +30,7 @@ pub const FILE: &str = "nacre.sock";
 /// Only the server's user may connect, because every request is allowed.
 const MODE: u32 = 0o600;
 
-/// Clients at a time. Further ones are refused with a message.
+/// Maximum concurrent clients. Further ones are rejected with a message.
 pub const ADMIN_CLIENTS_MAX: usize = 8;
 
 /// Connections that the kernel queues until they are accepted.
@@ -39,7 +39,7 @@ const BACKLOG: i32 = 16;
 /// Time limit for sending a request.
 const ASK_WITHIN: Duration = Duration::from_secs(5);
 
-/// Time limit for reading the next part of an answer: a backup waits for its disk.
+/// Time limit for the client to read the next part of a response: a backup waits for its disk.
 const READ_WITHIN: Duration = Duration::from_secs(30);
 
 /// Pause after an accept that failed for lack of descriptors.

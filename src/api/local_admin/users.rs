@@ -1,4 +1,4 @@
-//! `nacre user`: manages users. Changes go through the replicated log, so when the answer comes
+//! `nacre user`: manages users. Changes go through the replicated log, so once the response arrives
 //! they apply on every core and survive a crash.
 
 use super::display;
@@ -42,7 +42,7 @@ pub async fn list(tables: &Tables, out: &mut impl Out) -> Answered {
 /// Applies a change with `put`. Returns when the store contains it.
 ///
 /// # Errors
-/// The change is refused: the reason, and what to do instead.
+/// The change is rejected; the message gives the reason and what to do instead.
 pub async fn change<E: Display>(
     tables: &Tables,
     put: impl AsyncFn(Bytes) -> Result<Answer, E>,

@@ -25,8 +25,8 @@ node, so that it copies the data from the leader. For a standalone node, restore
 damaged files, and check the host's disk and memory.
 ";
 
-/// Checks every page and every checksum of the files in a folder. Returns a text for the operator
-/// and an exit code.
+/// Checks every page and every checksum of the files in a directory. Returns a report for the
+/// operator and an exit code.
 pub fn verify(folder: &Path) -> (String, u8) {
     let looked = open_files(Folder::existing(folder));
     match looked.and_then(|files| look(&*files, Thoroughness::Thorough)) {

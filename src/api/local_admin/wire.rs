@@ -1,6 +1,6 @@
-//! The protocol of the socket: one JSON line with the request, then lines of the answer, the last
-//! of which is `done` or `refused`. Only nacre uses it; a version that does not know a request
-//! refuses it.
+//! The protocol of the admin socket: one JSON line with the request, then the lines of the
+//! response, the last of which is `done` or `refused`. Only nacre uses it; a version that does not
+//! know a request rejects it.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -12,23 +12,22 @@ use std::io;
 /// The maximum size of a request: names and a hash.
 pub const REQUEST_BYTES_MAX: usize = 64 * 1_024;
 
-/// The maximum size of one line of an answer:
-/// `INSPECTION_ROWS_MAX` rows with names of full length.
+/// The maximum size of one response line: `INSPECTION_ROWS_MAX` rows with names of full length.
 pub const LINE_BYTES_MAX: usize = 4 << 20;
 
-/// The maximum size of one piece of a backup: a single record may have 12 MiB.
+/// The maximum size of one backup chunk: a single record may have 12 MiB.
 pub const PIECE_BYTES_MAX: usize = 16 << 20;
 
 /// The default number of rows of a list.
 pub const ROWS: usize = 50;
 
-/// The maximum number of rows of a list. The answer says where a longer one continues.
+/// The maximum number of rows of a list. The response has a cursor for the rest.
 pub const ROWS_MAX: usize = 10_000;
 
-/// Exit code if the node refuses the request, or if a check has failed.
+/// Exit code if the node rejects the request, or if a check has failed.
 pub const NO: u8 = 1;
 
-/// Exit code if there is no answer.
+/// Exit code if the command could not run or got no response.
 pub const UNSEEN: u8 = 2;
 
 /// A request.
@@ -115,11 +114,11 @@ pub enum Traced {
 pub struct Watched {
     pub namespaces: Vec<String>,
     pub kinds: Vec<String>,
-    /// Where an earlier answer ended.
+    /// The cursor from an earlier response.
     pub resume: String,
 }
 
-/// One line of an answer.
+/// One line of a response.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Line {
@@ -130,10 +129,10 @@ pub enum Line {
     Refused(Refusal),
 }
 
-/// Why a request was not answered.
+/// Why an admin command failed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Refusal {
-    /// [`NO`] or [`UNSEEN`].
+    /// [`EXIT_REJECTED`] or [`EXIT_CANNOT_RUN`].
     pub exit: u8,
     /// The reason, and what to do.
     pub text: String,
@@ -155,23 +154,23 @@ impl From<io::Error> for Refusal {
     }
 }
 
-/// The last part of an answer, or a refusal.
+/// The last part of a response, or an error.
 pub type Answered = Result<Value, Refusal>;
 
-/// Where the parts of an answer go: to a socket, or for a stopped node directly to the [`Sink`].
+/// Writes the parts of a response: to a socket, or for a stopped node directly to the [`Sink`].
 pub trait Out {
-    /// A piece of JSON.
+    /// A JSON part.
     fn part(&mut self, part: Value) -> impl Future<Output = io::Result<()>>;
     /// Raw bytes.
     fn bytes(&mut self, bytes: Bytes) -> impl Future<Output = io::Result<()>>;
 }
 
-/// Receives the parts of an answer in the tool.
+/// Receives the parts of a response in the tool.
 pub trait Sink {
-    /// A piece of JSON.
+    /// A JSON part.
     ///
     /// # Errors
-    /// The part cannot be stored; the rest of the answer is abandoned.
+    /// The part cannot be stored; the rest of the response is abandoned.
     fn part(&mut self, part: Value) -> io::Result<()>;
     /// Raw bytes.
     ///

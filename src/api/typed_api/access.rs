@@ -65,8 +65,8 @@ impl Caller<'_> {
         }
     }
 
-    /// Whether the user has this right to a service. Where nobody needs a login, the shard is the
-    /// first to look at the name.
+    /// Checks the user's permission for a service. If authorization is off, the name is first
+    /// validated by the shard.
     pub async fn may_use(&self, action: Action, service: &Name) -> Outcome<()> {
         if self.api.is_guarded() {
             self.may(action, &of_service(&key_of(service, true)?)).await?;
@@ -74,13 +74,13 @@ impl Caller<'_> {
         Ok(())
     }
 
-    /// The user, if he has this right; empty while clients need no login.
+    /// Checks a permission and returns the user's name, which is empty if authentication is off.
     pub async fn may(&self, action: Action, resource: &Resource<'_>) -> Outcome<String> {
         if !self.api.is_guarded() {
             self.audit(action, resource, Ok(""));
             return Ok(String::new());
         }
-        // Apart: streams, which are held for long, need not have room for it.
+        // Boxed, so that the futures of long-lived streams stay small.
         let user = Box::pin(self.prove(action, resource)).await;
         self.audit(action, resource, user.as_deref().map_err(|denial| *denial));
         Ok(user?)

@@ -56,7 +56,7 @@ fn named(key: Option<Key>) -> Outcome<ConfigKey> {
 }
 
 impl Caller<'_> {
-    /// The user of a change, if he may make it.
+    /// Authorizes a change and returns its author.
     async fn author(&self, key: &ConfigKey) -> Outcome<By> {
         let user = self.may(Action::Write, &of_config(key)).await?;
         let client_ip = self.peer.to_string().into();
@@ -194,7 +194,7 @@ fn batch_item(write: ConfigWrite, name: ConfigName<'_>) -> BatchItem {
     BatchItem { action, base_md5: write.base_md5, request }
 }
 
-/// About the size of a response with this content.
+/// The approximate size of a response with this content.
 fn content_bytes(found: &Found) -> usize {
     found.variant().map_or(0, |variant| variant.escaped.len())
 }
@@ -276,7 +276,7 @@ pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outc
     }
     // Without a copy, the client gets a first response even if the config is absent.
     let mut is_due = known.is_empty();
-    // Only a poll can tell that a copy from another node is outdated.
+    // Only a poll can detect that a copy from another node is outdated.
     let mut may_send = is_due;
     loop {
         let changed = || {

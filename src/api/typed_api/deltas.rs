@@ -45,7 +45,7 @@ struct Log {
 /// A revision that subscribers have. Steps are kept only from the oldest position in use.
 pub struct Position {
     revision: u64,
-    /// A later revision, and the message that leads there.
+    /// A later revision, and the cached delta message to it.
     message: RefCell<Option<(u64, Bytes)>>,
 }
 
@@ -141,7 +141,7 @@ impl Log {
         let bytes = STEP_BYTES + diff.updated.len() + diff.removed.len();
         // The parsed instances and their encoding.
         let _room = heap::reserve(2 * bytes)?;
-        // The full list reports a text that cannot be parsed.
+        // A parse error is reported when the full list is sent instead.
         let parse = |json: &[u8]| serde_json::from_slice::<Vec<Listed>>(json).ok();
         let mut deltas = BTreeMap::<_, Delta>::new();
         for updated in parse(&diff.updated)?.into_iter().map(instance) {

@@ -1,4 +1,4 @@
-//! Every change, for readers that may see it.
+//! Streams every change that the client may read.
 
 use super::access::Caller;
 use super::reader::Reader;
@@ -42,12 +42,12 @@ pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outc
             resume: events.resume(),
             lost: batch.is_lost,
         };
-        // Nothing is said of events that the client may not see.
+        // A batch with only events that the client may not read is not sent.
         if batch.events.is_empty() || !response.events.is_empty() {
             client.push(response.encode_to_vec()).await;
         }
         batch = future::or(reader.until_revoked(), async { Ok(events.next().await?) }).await?;
-        // A user may lose a right, or his token run out, while he watches.
+        // A permission may be revoked, or the token expire, during the watch.
         reader.look_again()?;
     }
 }

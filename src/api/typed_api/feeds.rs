@@ -1,5 +1,5 @@
-//! The services that streams of this core follow. Each is followed once, whatever the number of
-//! streams, and forgotten with the last of them.
+//! The services that this core's streams watch. Each is watched once, however many streams there
+//! are, and dropped with the last of them.
 
 use super::Outcome;
 use super::deltas::DeltaLogs;
@@ -22,20 +22,20 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-/// All of one core.
+/// The feeds of one core.
 pub struct Feeds {
     shard_client: ShardClient,
     followed: RefCell<HashMap<ServiceKey, Weak<Feed>, RandomState>>,
 }
 
-/// One service.
+/// The latest state of one watched service.
 pub struct Feed {
     key: ServiceKey,
-    /// `None` until the owner core has answered; a refusal is the last answer.
+    /// `None` until the owner core has replied. An error is final.
     latest: RefCell<Option<Result<Arc<View>, Refused>>>,
-    /// Of streams that wait for something newer.
+    /// The wakers of streams that wait for a newer revision.
     wakers: RefCell<Slab<Waker>>,
-    /// Dropping it ends the task that follows.
+    /// Dropping it cancels the watch.
     task: RefCell<Option<Task<()>>>,
     home: Weak<Feeds>,
     pub delta_logs: DeltaLogs,
@@ -53,7 +53,7 @@ impl Feeds {
     }
 
     /// # Errors
-    /// [`SUBSCRIBED_SERVICES_MAX`] others are followed.
+    /// [`SUBSCRIBED_SERVICES_MAX`] other services are watched already.
     pub fn follow(self: &Rc<Self>, key: ServiceKey) -> Outcome<Rc<Feed>> {
         let known = self.followed.borrow().get(&key).and_then(Weak::upgrade);
         if let Some(feed) = known.filter(|feed| !feed.has_ended()) {
@@ -108,7 +108,7 @@ impl Drop for Feed {
     fn drop(&mut self) {
         let Some(home) = self.home.upgrade() else { return };
         let mut followed = home.followed.borrow_mut();
-        // After a refusal another feed may have taken the place.
+        // After an error, another feed may have replaced this one.
         if followed.get(&self.key).is_some_and(|feed| feed.strong_count() == 0) {
             followed.remove(&self.key);
         }
@@ -119,7 +119,7 @@ impl Drop for Feed {
 pub struct Newer<'a> {
     feed: &'a Feed,
     after: u64,
-    /// Of its waker.
+    /// The slab key of its waker.
     place: Option<u32>,
 }
 
@@ -149,7 +149,7 @@ impl Drop for Newer<'_> {
     }
 }
 
-/// Keeps the state of a service until nobody follows it, or it is refused.
+/// Keeps a feed up to date until it is dropped or the watch is rejected.
 async fn keep(shard_client: ShardClient, feed: Weak<Feed>) {
     let Some(key) = feed.upgrade().map(|feed| feed.key.clone()) else { return };
     let name = Name {

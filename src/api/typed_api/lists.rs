@@ -1,5 +1,5 @@
-//! Lists of instances as messages, kept for those who ask for the same list next. The shards keep
-//! lists as JSON, for clients of Nacos, and reading it costs more than all else in a query.
+//! Caches instance lists as encoded messages. The shards keep lists as JSON for Nacos clients, and
+//! parsing it dominates the cost of a query.
 
 use super::Outcome;
 use super::body_cache::BodyCache;
@@ -19,8 +19,7 @@ use nacre_transport::grpc::Status;
 pub struct Lists(BodyCache<(ServiceKey, Filter), u64>);
 
 impl Lists {
-    /// What a filter shows of a service, as a message. One revision of a service never has two
-    /// contents.
+    /// The filtered instances of a service, as a message. A revision determines the content.
     pub fn message(&self, view: &View, filter: &Filter) -> Outcome<Bytes> {
         let key = (view.service().clone(), filter.clone());
         if let Some(message) = self.0.get(&key, |revision| *revision == view.revision) {
@@ -30,7 +29,7 @@ impl Lists {
         let _room = heap::reserve(view.bytes() * 3)
             .ok_or_else(|| Refused::busy(heap::RESPONSE_REJECTED))?;
         let message = instances(&view.body(filter))?.encode_to_vec();
-        // Services that nobody has registered have a new revision each time.
+        // Unregistered services get a new revision each time, so they are not cached.
         if view.is_empty() {
             return Ok(message.into());
         }

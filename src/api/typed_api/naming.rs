@@ -33,7 +33,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What clients over HTTP have without settings of their own, in milliseconds.
+/// The default lease, in milliseconds: the same as for HTTP clients.
 const LEASE_MS: u32 = 30_000;
 const LEASES_MS: RangeInclusive<u32> = 1_000..=3_600_000;
 
@@ -96,7 +96,7 @@ impl Asked {
         let pairs = instance.metadata.into_iter();
         let mut pairs: Vec<_> = pairs.map(|(key, value)| (key.into(), value.into())).collect();
         if ![0, LEASE_MS].contains(&lease_ms) {
-            // As clients over HTTP say it, so that all of Nacos' tools show it.
+            // Stored in the metadata keys that HTTP clients use, so that all Nacos tools show it.
             let times = [
                 (HEART_BEAT_INTERVAL, lease_ms / 6),
                 (HEART_BEAT_TIMEOUT, lease_ms / 2),
@@ -139,7 +139,7 @@ fn strange(answer: &Answer) -> Refusal {
     Refusal::new(Status::Internal, "internal error: unexpected response type")
 }
 
-/// How the shard's answer becomes a message.
+/// How the shard's reply is encoded as a message.
 pub enum Answered {
     Registered { lease_ms: u32 },
     Listed,
@@ -162,7 +162,7 @@ impl Answered {
     }
 }
 
-/// What a request to register asks the shard.
+/// The shard call for a registration request.
 pub fn registration_asked(message: &[u8]) -> Outcome<(Call, Answered)> {
     let (call, lease_ms) = Asked::parse(message)?.registration()?;
     Ok((call, Answered::Registered { lease_ms }))
@@ -190,7 +190,7 @@ pub async fn renew(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     }
 }
 
-/// False if the instance is not known.
+/// Sends a heartbeat. False if the instance is not registered.
 async fn beat(caller: &Caller<'_>, asked: &Asked) -> Outcome<bool> {
     let call = Call::Beat { name: asked.name.clone(), address: asked.address(), instance: None };
     match caller.api.ask(call).await? {
@@ -213,7 +213,7 @@ pub async fn hold(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outco
     client.push(Encoded::default()).await;
     loop {
         sleep(Duration::from_millis(u64::from(lease_ms / 6))).await;
-        // It may have been removed while this process stood still, or by somebody else.
+        // The instance may have been removed while this process was paused, or by another client.
         if !beat(caller, &asked).await? {
             decided(caller.api.ask(asked.clone().registration()?.0).await?)?;
         }
@@ -229,7 +229,7 @@ struct Held<'a> {
 impl Drop for Held<'_> {
     fn drop(&mut self) {
         let api = self.caller.api;
-        // The client has not gone if this node goes: it registers elsewhere meanwhile.
+        // If this node is stopping, the client is still alive and registers on another node.
         if !api.is_stopping() {
             let (name, address) = (self.asked.name.clone(), self.asked.address());
             drop(api.shard_client.ask(Call::Deregister { name, address, ephemeral: true }));
@@ -242,7 +242,7 @@ fn filter(request: &SubscribeRequest) -> Filter {
     Filter { clusters, healthy_only: request.healthy_only }
 }
 
-/// What a query asks the shard.
+/// The shard call for a query.
 pub fn list_asked(message: &[u8]) -> Outcome<(Call, Answered)> {
     let request: QueryInstancesRequest = read(message)?;
     let name = named(request.service)?;
@@ -274,11 +274,12 @@ pub async fn subscribe(caller: &Caller<'_>, message: &[u8], client: &Client) -> 
     let (feed, filter, mut after, accepts_deltas) = follow(caller, message)?;
     let mut subscriber = accepts_deltas.then(|| feed.delta_logs.subscribe(&filter));
     let mut position = None;
-    // The client has a list. If this node has just started, the providers may not be back yet.
+    // The client has a list. If this node has just started, the providers may not have
+    // re-registered yet.
     let has_list = after > 0;
     let is_withheld = |view: &View| has_list && view.is_empty() && !caller.api.redo.is_over();
     loop {
-        // A user may lose the right, or his token run out, while he is subscribed.
+        // The permission may be revoked, or the token expire, during the subscription.
         caller.may(Action::Read, &of_service(feed.key())).await?;
         if let Some(empty) = Some(feed.newer(after).await?).filter(|view| is_withheld(view)) {
             Box::pin(settled(caller, &feed, empty)).await?;
@@ -307,7 +308,7 @@ pub async fn subscribe(caller: &Caller<'_>, message: &[u8], client: &Client) -> 
     }
 }
 
-/// The service of a request to subscribe, its filter, its `after_revision` and its `deltas`.
+/// Parses a subscribe request: the service's feed, the filter, `after_revision` and `deltas`.
 fn follow(caller: &Caller<'_>, message: &[u8]) -> Outcome<(Rc<Feed>, Filter, u64, bool)> {
     caller.api.readiness.check_lists()?;
     let request: SubscribeRequest = read(message)?;
@@ -319,7 +320,7 @@ fn follow(caller: &Caller<'_>, message: &[u8]) -> Outcome<(Rc<Feed>, Filter, u64
     Ok((feed, filter, request.after_revision, request.deltas))
 }
 
-/// Waits until a service has instances again, or until clients had their time to return.
+/// Waits until a service has instances again, or until the re-registration period ends.
 async fn settled(caller: &Caller<'_>, feed: &Feed, mut empty: Arc<View>) -> Outcome<()> {
     let late = async {
         sleep(caller.api.redo.left()).await;

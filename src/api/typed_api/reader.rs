@@ -1,4 +1,4 @@
-//! Whose stream it is, and what he may read.
+//! The identity of a stream's client, and what it may read.
 
 use super::Refusal;
 use nacre_auth::Scope;
@@ -15,11 +15,11 @@ pub struct Reader {
     authenticator: Authenticator,
     metadata: Metadata,
     peer: IpAddr,
-    /// `None` while clients need no login.
+    /// `None` if client authentication is off.
     user: Option<Subject>,
-    /// Of the rights that the client's resources were chosen by.
+    /// The epoch of the permissions at the last check.
     epoch: u64,
-    /// What the policy service has allowed when the stream began.
+    /// What the policy service allowed when the stream began.
     reach: Reach,
     /// The only namespaces that an anonymous reader may read.
     namespaces: Option<Rc<[String]>>,
@@ -27,7 +27,7 @@ pub struct Reader {
 
 impl Reader {
     /// # Errors
-    /// Clients must log in, and this one cannot.
+    /// Authentication is required and has failed.
     pub async fn new(
         authenticator: &Authenticator,
         metadata: Metadata,
@@ -93,7 +93,7 @@ impl Reader {
         Err(self.authenticator.revoked(self.user.as_ref()).await.into())
     }
 
-    /// Completes when [`Reader::look_again`] has a change of users or permissions to report.
+    /// Completes when [`StreamAccess::recheck`] has a change of users or permissions to report.
     pub async fn identities_changed(&self) {
         match self.user {
             Some(_) => self.authenticator.identities_changed(self.epoch).await,

@@ -6,7 +6,7 @@ use nacre_shards::auth::Denial;
 use nacre_shards::message::answer::{Reason, Refused};
 use nacre_transport::grpc::Status;
 
-/// The end of a call that failed.
+/// The status of a failed call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refusal {
     pub status: Status,
@@ -15,7 +15,7 @@ pub struct Refusal {
     pub details: Vec<u8>,
 }
 
-/// Nacos' names of parameters in error texts, and the fields they come from.
+/// Nacos' parameter names in error messages, and the fields they come from.
 const FIELDS: &[(&str, &str)] = &[
     ("namespaceId/tenant", "namespace"),
     ("namespaceId", "namespace"),
@@ -36,7 +36,7 @@ impl Refusal {
         Self { status, text: text.into(), details: Vec::new() }
     }
 
-    /// A field has a wrong value; an empty name: it is not known which.
+    /// An invalid field value. `field` is empty if the field is unknown.
     pub fn invalid(field: &str, text: impl Into<String>) -> Self {
         let (status, text) = (Status::InvalidArgument, text.into());
         let details = match field {
@@ -47,7 +47,7 @@ impl Refusal {
     }
 }
 
-/// The field that a text of Nacos is about: `Param 'ip' is illegal, …`.
+/// The field that a Nacos error message refers to: `Param 'ip' is illegal, …`.
 fn field_of(text: &str) -> &'static str {
     let name = text.split('\'').nth(1).unwrap_or_default();
     FIELDS.iter().find(|(known, _)| *known == name).map_or("", |(_, field)| field)

@@ -21,7 +21,7 @@ const RETRIES_MAX: u32 = 2 * HELD_MS / RETRY_MS;
 
 /// Sends one update and waits until the client can receive another.
 ///
-/// `read` returns the current state and about the size of its message, or `None` if there is
+/// `read` returns the current state and the approximate size of its message, or `None` if there is
 /// nothing to send. `encode` returns the message, and a result that describes what was sent. Both
 /// may be called repeatedly.
 pub async fn send_latest<S, T>(
@@ -45,7 +45,7 @@ pub async fn send_latest<S, T>(
             return Err(refusal);
         }
         retries += 1;
-        // Boxed, because every idle stream would have room for it.
+        // Boxed, so that it does not enlarge the future of every idle stream.
         Box::pin(sleep(Duration::from_millis(RETRY_MS.into()))).await;
     };
     client.push(message).await;

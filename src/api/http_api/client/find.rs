@@ -19,7 +19,7 @@ use std::time::Duration;
 /// The application name of clients that do not send one.
 pub const NO_APP: &str = "unknown";
 
-/// Pause between two steps through the tables, in which the core serves its clients.
+/// Pause between steps of a table scan, so that the core can serve its clients.
 const STEP_PAUSE: Duration = Duration::from_micros(100);
 
 /// The data of one client, depending on its kind.
@@ -105,7 +105,7 @@ pub async fn connection(api: &Api, id: &str) -> Result<Option<ConnectionRow>, Re
 /// Calls `each` for all connections that are set up, or for the one with this id.
 ///
 /// # Errors
-/// An error of `each`, or a core that does not answer.
+/// An error of `each`, or a core that does not respond.
 pub async fn connections(
     api: &Api,
     id: Option<&str>,

@@ -21,7 +21,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The filter of `publishers` and `followers`.
+/// The filter of `publishers` and `subscriber_clients`.
 struct Narrow<'a> {
     ip: Option<&'a str>,
     port: Option<i64>,
@@ -155,8 +155,8 @@ impl ServiceNames {
     }
 }
 
-/// The services that the user may read and that an expression matches; those of the parameter
-/// `namespaceId`, if it is there. `name` selects the part of the name that is listed.
+/// The services that the user may read and that match an expression, in the namespace `namespaceId`
+/// if given. `name` selects the part of the name that is listed.
 pub async fn readable_services(
     api: &Api,
     input: &Input<'_>,

@@ -19,15 +19,15 @@ use std::collections::HashSet;
 /// Maximum subscribers of one page; also v1's default.
 const PAGE_SIZE_MAX: i64 = 1_000;
 
-/// Subscribers that are merged before a page is shown, which takes some tens of milliseconds. With
-/// more of them, connections of the same client are listed separately.
+/// Maximum subscribers that are deduplicated for a page, which takes some tens of milliseconds.
+/// Above this, connections of the same client are listed separately.
 const MERGED_MAX: u64 = 100_000;
 
-/// Whose subscribers are asked for.
+/// Selects the services whose subscribers are listed.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Search {
     name: Name,
-    /// Of all services of the namespace whose group and name contain these texts.
+    /// Matches all services of the namespace whose group and name contain these strings.
     is_like: bool,
     /// Connections of one client count as one.
     are_merged: bool,
@@ -47,7 +47,7 @@ impl Search {
     }
 }
 
-/// Some subscribers, and the number of all.
+/// One page of subscribers, and their total count.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Page {
     count: u64,
@@ -108,7 +108,7 @@ impl Subscriber {
 }
 
 /// One page of a service's subscribers. In v1, of all services whose group and name contain the
-/// given texts.
+/// given strings.
 pub async fn subscribers(api: &Api, input: &Input<'_>) -> Outcome {
     let _walking = api.searches.enter()?;
     let key = key(api, input)?;
@@ -117,9 +117,9 @@ pub async fn subscribers(api: &Api, input: &Input<'_>) -> Outcome {
     let (page_no, page_size) = input.page(default_size, PAGE_SIZE_MAX)?;
     let (page_no, page_size) = (page_no.max(1), page_size.max(1));
     let search = Search {
-        // Without the right to read the whole namespace, only the named service is searched.
+        // Without permission to read the whole namespace, only the named service is searched.
         is_like: input.version == Version::V1 && may_read(api, input, (key.namespace(), "", "")),
-        // The console's users look for single connections.
+        // The console lists individual connections.
         are_merged: !input.path.contains("/v3/console/"),
         name: (key.namespace().to_owned(), key.group().to_owned(), key.service().to_owned()),
     };
@@ -138,8 +138,8 @@ pub async fn subscribers(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(reply::json(StatusCode::OK, shown.to_string()))
 }
 
-/// The subscribers of all nodes that answer, in the order of their addresses, so that the next page
-/// may come from another node.
+/// The subscribers of all nodes that respond, ordered by node address, so that any node can serve
+/// the next page.
 async fn of_all(api: &Api, search: &Search, from: u64, size: usize) -> Result<Page, Refused> {
     let members = api.facts.members.now();
     let mut members: Vec<_> = members.iter().collect();
@@ -163,7 +163,7 @@ async fn of_all(api: &Api, search: &Search, from: u64, size: usize) -> Result<Pa
     Ok(all)
 }
 
-/// The number of subscribers of this node, and some of them, merged or not.
+/// One page of this node's subscribers, deduplicated if requested.
 pub async fn own(api: &Api, search: &Search, from: u64, size: usize) -> Result<Page, Refused> {
     let which = search.filter()?;
     let mut counts = Vec::new();
@@ -202,8 +202,9 @@ async fn count(api: &Api, core: Core, which: &FollowerFilter) -> Result<u64, Ref
     Ok(count)
 }
 
-/// The same, but connections with the same address, agent and application count as one subscriber
-/// of a service, as in Nacos: a process often has several.
+/// One page of this node's subscribers, deduplicated as in Nacos: connections with the same
+/// address, agent and application count as one subscriber of a service. A process often has
+/// several.
 async fn merged(
     api: &Api,
     which: &FollowerFilter,

@@ -25,15 +25,15 @@ const ENTRIES_MAX: usize = 10_000;
 /// End-of-directory records in an imported file. Each archive stored inside it adds one.
 const END_RECORDS_MAX: usize = 16;
 
-/// Size of the pieces in which a file is written.
+/// Size of the chunks in which an archive is written.
 const PIECE_BYTES: usize = 256 * 1024;
 
-/// Pieces that one step may produce, for one config or for the central directory at the end, which
-/// has some 100 bytes per entry: 1 GiB. More of them is an error, which closes the connection.
+/// Chunks that one step may produce (1 GiB), for one config or for the final central directory,
+/// which has about 100 bytes per entry. Exceeding this is an error, which closes the connection.
 const PIECES_MAX: usize = 4_096;
 
-/// Total bytes of all entries, unpacked: as much as the contents in a request may have, and more
-/// for text that compresses well.
+/// Total unpacked bytes of all entries: above the request body limit, for text that compresses
+/// well.
 const CONTENTS_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 const METADATA: &str = ".metadata.yml";
@@ -79,14 +79,14 @@ pub struct Unrecognized {
     pub gap: Option<Gap>,
 }
 
-/// Where a config is missing that the other place has.
+/// Which of the metadata and the files lacks a config that the other has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Gap {
     Metadata,
     File,
 }
 
-/// Why a whole file is refused.
+/// Why a whole archive is rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ArchiveError {
     /// Not a zip file, or too large.
@@ -95,12 +95,12 @@ pub enum ArchiveError {
     /// The metadata is missing or invalid.
     #[error("{0}")]
     Metadata(String),
-    /// The memory budget has no room for the unpacked entries.
+    /// The unpacked entries exceed the memory budget.
     #[error("not enough memory to unpack the archive; retry later")]
     Memory,
 }
 
-/// Receives the output of the zip writer in pieces.
+/// Sends the output of the zip writer to a channel, in chunks.
 #[derive(Debug)]
 struct Pieces(mpsc::SyncSender<Vec<u8>>);
 
@@ -116,7 +116,7 @@ impl Write for Pieces {
     }
 }
 
-/// Writes an archive piece by piece. The items are iterated twice, for the contents and for the
+/// Writes an archive chunk by chunk. The items are iterated twice, for the contents and for the
 /// metadata, so they are never all in memory. Only the central directory grows with their number.
 pub struct Packing<I> {
     pieces: mpsc::Receiver<Vec<u8>>,
@@ -137,7 +137,7 @@ impl<I: Iterator<Item = Item> + Clone> Packing<I> {
         Self { pieces, zip: Some(zip), contents, known: items, form, describes: false }
     }
 
-    /// The next piece, of at most `PIECE_BYTES`; empty at the end.
+    /// The next chunk, of at most `CHUNK_BYTES`; empty at the end.
     ///
     /// # Errors
     /// The zip format cannot represent the configs.
@@ -199,7 +199,7 @@ struct Entry {
 /// Files by path, with slashes even if the zip has backslashes.
 type Entries = BTreeMap<String, Entry>;
 
-/// Reads an archive. Without `may_be_old`, only [`Form::New`] is accepted.
+/// Reads an archive. Without `allow_old`, only [`MetadataFormat::New`] is accepted.
 ///
 /// # Errors
 /// See [`ArchiveError`].
@@ -266,7 +266,7 @@ fn matched(mut entries: Entries, listed: Vec<Item>) -> Unpacked {
         unpacked.unrecognized.push(Unrecognized { name, why, gap });
     }
     let unlisted = |Entry { name, .. }| Unrecognized {
-        // As in Nacos, what lies deeper than configs do is only named.
+        // As in Nacos, entries nested deeper than configs are reported by name only.
         gap: parts(&name).map(|_| Gap::Metadata),
         why: format!("not listed in {METADATA}"),
         name,
@@ -281,10 +281,10 @@ fn parts(path: &str) -> Option<(&str, &str)> {
     (!group.is_empty() && !data_id.is_empty() && !data_id.contains('/')).then_some((group, data_id))
 }
 
-/// Removes a common top folder, which appears if somebody packs the folder of an unpacked export.
-/// It is recognised by containing only folders and files whose names begin with a dot.
+/// Removes a common top-level directory, which appears when the directory of an unpacked export is
+/// repacked. It is recognized by containing only directories and dotfiles.
 fn without_folder(entries: Entries) -> Entries {
-    /// The folder that macOS adds at the top level.
+    /// The directory that macOS adds at the top level.
     const BESIDE: &str = "__MACOSX/";
     let mut inner = entries.keys().filter(|path| !path.starts_with(BESIDE));
     let folder = inner.next().and_then(|path| path.split_once('/'));

@@ -1,7 +1,7 @@
-//! What differs between the configs of two namespaces (`/v3/console/nacre/compare`).
+//! Compares the configs of two namespaces (`/v3/console/nacre/compare`).
 //!
-//! Both are read in the order of their names, on the core's helper thread. One answer covers a
-//! bounded part of them; `next` is where the next one goes on.
+//! Both are scanned in name order, on the core's helper thread. One response covers a bounded
+//! range; `next` is the cursor for the following request.
 
 use super::reader::Reader;
 use super::search::{namespace, paging};
@@ -20,10 +20,10 @@ use serde_json::{Value, json};
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// Configs compared for one answer: some hundredths of a second.
+/// Configs compared per response: some tens of milliseconds.
 const COMPARED_MAX: usize = 50_000;
 
-/// A comparison that has begun.
+/// The parameters of a comparison.
 struct Comparison {
     tables: Arc<Tables>,
     reader: Reader,
@@ -32,7 +32,7 @@ struct Comparison {
     rows_max: usize,
 }
 
-/// Answers one part of a comparison: configs that are only `here`, only `there`, or different.
+/// Returns one page of a comparison: configs that are only `here`, only `there`, or different.
 pub async fn compare(api: &Api, input: &Input<'_>) -> Answered {
     let namespaces = [namespace(input).to_owned(), input.required("with")?.trim().to_owned()];
     let (_, rows_max) = paging(input)?;
@@ -58,7 +58,7 @@ pub async fn compare(api: &Api, input: &Input<'_>) -> Answered {
     Ok(response::result(found.to_string().as_bytes()))
 }
 
-/// The names of one namespace.
+/// A cursor over the config names of one namespace.
 struct Side<'a> {
     scan: Scan<'a>,
     left: usize,
@@ -123,7 +123,8 @@ impl Comparison {
         json!({ "items": rows, "same": same, "next": next })
     }
 
-    /// Null if both have the same; `None` if the user may not read it, or it is a projection.
+    /// Null if the config is equal in both; `None` if the user may not read it, or it is a
+    /// projection.
     fn difference(&self, (group, data_id): (&str, &str)) -> Option<Value> {
         let [here, there] = [0, 1].map(|at| {
             ConfigKey::new(ConfigName { data_id, group, namespace: &self.namespaces[at] })
@@ -153,7 +154,7 @@ impl Comparison {
     }
 }
 
-/// What the two namespaces have in common: group and dataId.
+/// Group and dataId, by which configs of the two namespaces are matched.
 fn parts(key: &ConfigKey) -> (&str, &str) {
     let name = key.name();
     (name.group, name.data_id)
@@ -163,7 +164,7 @@ fn formal(entry: Option<&Entry>) -> Option<&Variant> {
     entry?.formal.as_ref()
 }
 
-/// Encrypted texts are compared readable: each has a key of its own.
+/// Encrypted contents are compared after decryption, because each has its own key.
 fn is_same(data_id: &str, here: Option<&Variant>, there: Option<&Variant>) -> bool {
     let (Some(here), Some(there)) = (here, there) else { return here.is_none() == there.is_none() };
     let is_encrypted = |of: &Variant| !of.details().encrypted_data_key.is_empty();

@@ -1,8 +1,8 @@
-//! Finds services and configs by their name, and configs by a text in them, in all namespaces that
-//! the user may read (`/v3/console/nacre/find`).
+//! Finds services and configs by name, and configs by content, in all namespaces that the user may
+//! read (`/v3/console/nacre/find`).
 //!
-//! Configs are searched in the order of their names, on the core's helper thread. One answer covers
-//! a bounded part of them; `next` is where the next one goes on.
+//! Configs are searched in name order, on the core's helper thread. One response covers a bounded
+//! range; `next` is the cursor for the following request.
 
 use super::history::ask;
 use super::reader::Reader;
@@ -25,24 +25,24 @@ use serde_json::{Value, json};
 use std::ops::Range;
 use std::sync::Arc;
 
-/// Names compared for one answer: some hundredths of a second.
+/// Names compared per response: some tens of milliseconds.
 const NAMES_MAX: usize = 200_000;
 
-/// Bytes of contents compared for one answer: about a tenth of a second.
+/// Content bytes searched per response: about 100 ms.
 const CONTENTS_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// Matching services that are checked for permission in one turn.
 const SERVICES_PER_QUERY: i64 = 2_000;
 
-/// Characters shown of a line, and those before the hit.
+/// Characters in the snippet of a matching line, and how many of them precede the match.
 const SHOWN_CHARS: usize = 160;
 const BEFORE_CHARS: usize = 40;
 
-/// A search that has begun.
+/// The parameters of a search.
 struct Search {
     tables: Arc<Tables>,
     reader: Reader,
-    /// The only namespace that is searched, if one was named.
+    /// Restricts the search to this namespace.
     within: Option<String>,
     /// In lower case.
     text: String,
@@ -50,7 +50,7 @@ struct Search {
     rows_max: usize,
 }
 
-/// Answers one part of a search. Upper and lower case are the same.
+/// Returns one page of a case-insensitive search.
 pub async fn find(api: &Api, input: &Input<'_>) -> Answered {
     let text = input.required("text")?.trim().to_ascii_lowercase();
     let in_contents = input.flag("contents")?.unwrap_or(false);
@@ -80,7 +80,7 @@ pub async fn find(api: &Api, input: &Input<'_>) -> Answered {
     Ok(found.into_outcome(input)?)
 }
 
-/// Where a search goes on: namespace, group and dataId. None of them has a slash.
+/// The cursor of a search: namespace, group and dataId. None of them contains a slash.
 type Position = [String; 3];
 
 fn position(text: &str) -> Result<Position, Refused> {
@@ -185,12 +185,12 @@ impl Search {
         self.reader.may_read_config(key)
     }
 
-    /// The first place of the text in a config, and the number of all.
+    /// The first match in a config's content, and the number of matches.
     fn in_text(&self, key: &ConfigKey, bytes: &mut usize) -> Option<Value> {
         let entry = self.tables.get(key.name())?;
         let content = encryption::readable(key.name().data_id, entry.formal.as_ref()?);
         *bytes += content.len();
-        // As long as the text, byte for byte.
+        // ASCII lowercasing preserves byte offsets.
         let lower = content.to_ascii_lowercase();
         let mut places = lower.match_indices(&self.text);
         let (at, _) = places.next()?;
@@ -212,7 +212,7 @@ fn named(key: &ConfigKey) -> Value {
     json!({ "namespaceId": name.namespace, "groupName": name.group, "dataId": name.data_id })
 }
 
-/// Whether a name contains a text that is in lower case.
+/// Whether a name contains the lower-case `text`, ignoring case.
 fn holds(name: &[u8], text: &[u8]) -> bool {
     name.windows(text.len().max(1)).any(|part| part.eq_ignore_ascii_case(text))
 }

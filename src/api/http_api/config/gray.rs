@@ -43,7 +43,7 @@ pub fn detail(api: &Api, input: &Input<'_>) -> Answered {
     let _reservation = shown::reserve(formal)?;
     let json = match input.version {
         Version::V3 => {
-            // Not in Nacos, whose console asks for the beta of each config.
+            // Not in Nacos, whose console queries the beta of each config.
             let has_beta = entry.as_deref().is_some_and(|entry| entry.gray(BETA).is_some());
             let names = entry.as_deref().map(shown::gray_names);
             let more = json!({ "hasBeta": has_beta, "grayNames": names });
@@ -65,7 +65,7 @@ pub fn catalog(api: &Api, input: &Input<'_>) -> Answered {
     Ok(response::rest_result(json.to_string().as_bytes()))
 }
 
-/// The beta variant. If there is none: null in v1 and for the console, whose editor asks for it
+/// The beta variant. If there is none: null in v1 and for the console, whose editor requests it
 /// first; 404 elsewhere.
 pub fn beta(api: &Api, input: &Input<'_>) -> Answered {
     let entry = entry(api, input)?;

@@ -53,7 +53,7 @@ pub async fn list(api: &Api, input: &Input<'_>) -> Answered {
 }
 
 /// The latest changes of all configs of a namespace, newest first, without contents; with
-/// `opType=D` the configs that were deleted and are not there again. Nacos has no such list.
+/// `opType=D`, the configs that were deleted and not recreated. Nacos has no such list.
 pub async fn recent(api: &Api, input: &Input<'_>) -> Answered {
     let namespace = search::namespace(input);
     let (_, size) = paging(input)?;
@@ -191,7 +191,7 @@ fn id(input: &Input<'_>, name: &str) -> Result<u64, Fail> {
     Ok(number.map_err(|_| Refused::invalid(format!("For input string: \"{text}\"")))?)
 }
 
-/// Queries the history of a config for the sender of a request. Only administrators get that of a
+/// Queries the history of a config on behalf of the caller. Only administrators get that of a
 /// projection: a row outlives its AI resource, and does not record whether that was private.
 pub async fn read(api: &Api, input: &Input<'_>, query: StateQuery) -> Result<StateReply, Refused> {
     let (name, empty) = match &query {

@@ -47,7 +47,7 @@ pub async fn of_client(api: &Api, input: &Input<'_>) -> Answered {
     for_each(gather(api, input, Listening::Client(ip.to_owned())).await?, |(key, md5)| {
         // Safe without decoding: a namespace has no characters that are escaped in a group key.
         let Some((name, namespace)) = key.rsplit_once('+') else { return };
-        // The route's right covers one namespace, but `all` returns others, too.
+        // The route's permission covers one namespace, but `all` returns others, too.
         if (all || namespace == wanted) && may_read(api, input, &key) {
             found.insert(if omits_public { name.to_owned() } else { key }, md5);
         }
@@ -66,7 +66,7 @@ fn may_read(api: &Api, input: &Input<'_>, group_key: &str) -> bool {
     api.may(input, Action::Read, &resource)
 }
 
-/// What is asked.
+/// Selects the listeners to list.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Listening {
     /// The client addresses that listen to a config, with the MD5 of their copy.
@@ -75,7 +75,7 @@ pub enum Listening {
     Client(String),
 }
 
-/// As all nodes know it that answer or, without `aggregation`, this one.
+/// The listeners on all nodes that respond or, without `aggregation`, on this node.
 async fn gather(api: &Api, input: &Input<'_>, of: Listening) -> Result<Map<String, Value>, Fail> {
     if input.flag("aggregation")? == Some(false) {
         return Ok(own(api, &of).await?);

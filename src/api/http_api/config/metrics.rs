@@ -36,7 +36,7 @@ pub async fn of_clients(api: &Api, input: &Input<'_>) -> Answered {
         let call = ConfigCall::QueryClients { core: Core(core), query: query.clone() };
         api.ask(Call::Config(call))
     };
-    // All cores are queried before the first answer is awaited, because each may take a second.
+    // All cores are queried before the first reply is awaited, because each may take a second.
     let asked: Vec<_> = (0..api.facts.cores).map(ask).collect();
     let mut metrics = Map::new();
     for call in asked {

@@ -18,14 +18,14 @@ struct Limit {
 /// Searches and reviews. With more, jobs would only wait for the core's job thread.
 const SEARCHES: Limit = Limit { per_tenant: 4, per_core: 16 };
 
-/// Each export takes as long as its client reads, with at most a minute between two pieces, and
-/// holds the configs it found and some 280 bytes for each: 27 MiB for 100,000 configs.
+/// Each export takes as long as its client reads, with at most a minute between two chunks, and
+/// holds the configs it found and about 280 bytes for each: 27 MiB for 100,000 configs.
 const EXPORTS: Limit = Limit { per_tenant: 4, per_core: 8 };
 
 /// Each import holds up to 64 MiB until its last config is written.
 const IMPORTS: Limit = Limit { per_tenant: 2, per_core: 4 };
 
-/// The texts of the 503 responses.
+/// The messages of the 503 responses.
 const SEARCHES_FULL: &str = "Too many concurrent searches, please try again later.";
 const EXPORTS_FULL: &str = "Too many concurrent exports, please try again later.";
 const IMPORTS_FULL: &str = "Too many concurrent imports, please try again later.";

@@ -1,8 +1,8 @@
 //! Long polls: `POST /v1/cs/configs/listener` (`http-api.md` 2.3).
 //!
 //! A poll is held for as long as the client requests, ten minutes at most, and the connection's
-//! deadline is extended accordingly. The read right is checked for each config. A denied poll is
-//! answered after a second.
+//! deadline is extended accordingly. Read permission is checked for each config. A denied poll gets
+//! its response after a second.
 
 use super::{Answered, Fail, uncached};
 use crate::http_api::input::Input;
@@ -86,7 +86,7 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> Answered {
         other => return Err(super::super::unexpected(&other).into()),
     };
     if let Some(who) = &input.who {
-        // Rights may have changed while the poll was held. The next poll reports that.
+        // Permissions may have changed while the poll was held. The next poll reports that.
         changed.retain(|changed| may_read(api, &who.user, &changed.key));
     }
     let reply = match said {
@@ -108,7 +108,7 @@ fn said(input: &Input<'_>) -> Result<Option<i64>, Refused> {
     Ok(Some(said))
 }
 
-/// Keeps what the policy service allows.
+/// Keeps the items that the policy service allows.
 async fn consult(api: &Api, input: &Input<'_>, wants: &mut Vec<PollItem>) -> Result<(), Denial> {
     let resources: Vec<_> = wants.iter().map(|want| of_config(&want.key)).collect();
     let (authenticator, who) = (&api.authenticator, input.who.as_deref());

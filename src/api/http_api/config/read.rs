@@ -56,7 +56,7 @@ pub fn client_query(api: &Api, input: &Input<'_>) -> Answered {
         b"{\"resultCode\":200,\"errorCode\":0,\"message\":null,\"requestId\":null,".to_vec();
     let (stored, data_id) = (variant.content(), input.get("dataId").unwrap_or_default());
     let content = encryption::readable(data_id, variant);
-    // Who is given the readable text must not decrypt it again.
+    // A client that receives plaintext must not decrypt it again.
     let key = if content == stored { details.encrypted_data_key } else { "" };
     out.extend_from_slice(b"\"success\":true,\"content\":");
     json::write_string(&mut out, &content);
@@ -106,7 +106,7 @@ fn not_found(found: &Found, input: &Input<'_>) -> Reply {
     reply
 }
 
-/// Adds the headers that describe a content.
+/// Adds the headers that describe the content.
 fn described(reply: Reply, found: &Found, variant: &Variant) -> Reply {
     let mut reply = uncached(reply);
     let details = variant.details();

@@ -1,5 +1,4 @@
-//! The rights of whoever sent a request, for lists that cover several namespaces. Any thread may
-//! use it.
+//! The caller's read permissions, for lists that cover several namespaces. Usable from any thread.
 
 use crate::http_api::Api;
 use crate::http_api::input::Input;
@@ -8,7 +7,7 @@ use nacre_shards::auth::{Action, Granted, Kind, Resource};
 use nacre_shards::key::ConfigKey;
 
 pub struct Reader {
-    /// `None`: logins are off, and everybody may read everything.
+    /// `None` if authentication is disabled: everything is readable.
     granted: Option<Granted>,
     reach: Reach,
 }
@@ -20,7 +19,7 @@ impl Reader {
         Self { granted, reach: input.reach.clone() }
     }
 
-    /// Whether it may read anything in a namespace.
+    /// Whether the caller may read anything in a namespace.
     pub fn reads_in(&self, namespace: &str) -> bool {
         self.reach.reads_in(namespace)
             && self.granted.as_ref().is_none_or(|granted| granted.reads_in(namespace))

@@ -1,7 +1,7 @@
-//! What publishing a text would do (`/v3/console/nacre/review`): what is published now, the
-//! problems of the text, the difference, and a merge if somebody else has published meanwhile.
+//! Previews a publish (`/v3/console/nacre/review`): the current version, syntax problems, the diff,
+//! and a three-way merge if another user has published meanwhile.
 //!
-//! Runs on the core's helper thread, like searches, and counts as one of them.
+//! Runs on the core's helper thread and counts as a search.
 
 mod changes;
 
@@ -21,10 +21,10 @@ use nacre_shards::validate;
 use serde_json::{Value, json};
 use std::collections::HashSet;
 
-/// Bytes of a text that is reviewed.
+/// Maximum size of reviewed content.
 const TEXT_BYTES_MAX: usize = 1024 * 1024;
 
-/// Versions among which the text is searched that somebody began with.
+/// History versions that are searched for the merge base.
 const VERSIONS_MAX: usize = 500;
 
 /// Distinct formal versions that are read for the promotion of a gray release, and their bytes.
@@ -32,7 +32,7 @@ const VERSIONS_MAX: usize = 500;
 const REPLACED_MAX: usize = 32;
 const REPLACED_BYTES_MAX: usize = 4 * TEXT_BYTES_MAX;
 
-/// The text that somebody began with, and the versions between it and the published one.
+/// The merge base, and the versions between it and the published one.
 struct Base {
     text: String,
     replaced: Vec<String>,
@@ -44,18 +44,18 @@ impl Base {
     }
 }
 
-/// The texts of a review.
+/// The inputs of a review.
 struct Texts {
     of_type: String,
-    /// The text that is to be published.
+    /// The content to be published.
     mine: String,
-    /// What it is compared with: the published text, unless another one was given.
+    /// The other side of the diff: the published content, unless the request supplies one.
     before: String,
-    /// Only if another text has been published since.
+    /// Set only if another version has been published since the draft was started.
     base: Option<Base>,
 }
 
-/// Answers a review. `before` is compared with `content` in place of the published text. The base
+/// Handles a review. `before` is compared with `content` in place of the published text. The base
 /// of the merge is the version `baseMd5`, or the one at the start of the gray release `grayName`.
 pub async fn review(api: &Api, input: &Input<'_>) -> Answered {
     let parts = Parts::of(input)?.given();
@@ -178,7 +178,7 @@ async fn base_of_release(
     let changes =
         changes.filter(|row| row.operation != Operation::Insert && seen.insert(row.md5.0));
     let numbers: Vec<_> = changes.map(|row| row.number).collect();
-    // An empty version has changed every line.
+    // An empty version makes every line count as changed.
     let replaced = contents(api, &entry.key, &numbers).await?.unwrap_or(vec![String::new()]);
     Ok(Some(Base { text, replaced }))
 }

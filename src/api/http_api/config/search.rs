@@ -1,4 +1,4 @@
-//! Lists of configs, and operations on several at once.
+//! Lists of configs, and bulk operations.
 //!
 //! There are three kinds of searches. Exact names and prefixes use the sorted name index. Other
 //! name patterns check every name, in steps of a few tenths of a millisecond. Filters on contents
@@ -8,7 +8,7 @@
 //! sorted by name instead: this way a page of a million configs is found without reading the
 //! others.
 //!
-//! Rights are checked for each row that is selected by id.
+//! Permissions are checked for each row that is selected by id.
 
 use super::reader::Reader;
 use super::write::remove_this;
@@ -50,8 +50,7 @@ const STEP_PAUSE: Duration = Duration::from_micros(100);
 /// Maximum configs of one page, as in Nacos.
 const PAGE_SIZE_MAX: i64 = 500;
 
-/// Bytes of contents on one page; a larger page is refused with the advice to request a smaller
-/// one.
+/// Content bytes on one page; a larger page is rejected with the advice to request a smaller one.
 const PAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// Maximum ids in one request.
@@ -323,8 +322,8 @@ pub async fn of_namespace(api: &Api, input: &Input<'_>) -> Answered {
     Ok(document.into_reply(input.patience)?)
 }
 
-/// Removes configs by their row ids. If one of them is not a user's, or the user lacks the right
-/// to it, none is removed.
+/// Removes configs by their row ids. If one of them is not a user config, or the user lacks
+/// permission for it, none is removed.
 pub async fn remove_ids(api: &Api, input: &Input<'_>) -> Answered {
     let text = required(input, "ids", input.get("ids"))?;
     let ids = ids(text)?;

@@ -77,7 +77,7 @@ pub fn basic(name: ConfigName<'_>, variant: &Variant) -> Value {
         "createTime": variant.created_ms,
         "modifyTime": variant.modified_ms,
     });
-    // Not in Nacos: tools leave such a config alone.
+    // Not in Nacos: tools must not modify such a config.
     if !ConfigClass::new(name.group, name.data_id, details.tags).is_user() {
         json["projection"] = true.into();
     }
@@ -94,7 +94,7 @@ pub fn detail(name: ConfigName<'_>, variant: &Variant) -> Value {
         "createUser": details.source_user,
         "createIp": details.source_ip,
         "configTags": details.tags,
-        // Not in Nacos: who publishes again has to send them back.
+        // Not in Nacos: a client that republishes must send them back.
         "use": details.usage,
         "effect": details.effect,
         "schema": details.schema,
@@ -234,7 +234,7 @@ pub fn side(past: &HistoryRow) -> Side {
     }
 }
 
-/// The content of a history row, readable.
+/// The decrypted content of a history row.
 fn content(past: &HistoryRow) -> Option<Cow<'_, str>> {
     let content = Cow::Borrowed(past.content.as_deref()?);
     let key = past.details.get().encrypted_data_key;
@@ -286,7 +286,7 @@ pub fn change(
         "lastModifiedTime": iso_date(past.at_ms),
     });
     if input.version == Version::V3 {
-        // Not in Nacos: who restores a state needs the whole of it.
+        // Not in Nacos: a rollback needs the complete state.
         change["originalAppName"] = before.map(|side| &*side.app).into();
         change["updatedAppName"] = after.map(|side| &*side.app).into();
         change["originalIsCiphertext"] = before.map(|side| side.is_ciphertext).into();
@@ -326,7 +326,7 @@ fn extra(past: &HistoryRow) -> String {
     Value::Object(extra).to_string()
 }
 
-/// The same for a current config.
+/// `ext_info` of a current config: its details without blank values.
 fn extra_of(details: &Details<'_>) -> String {
     let kept = kept_extra(details).into_iter().filter(|(_, value)| !value.trim().is_empty());
     let user = Some(("src_user", details.source_user)).filter(|(_, user)| !user.trim().is_empty());

@@ -96,7 +96,7 @@ pub async fn export(api: &Api, input: &Input<'_>, form: Form) -> Answered {
     Ok(reply)
 }
 
-/// Generates the next piece of a file; also returns the generator.
+/// Generates the next chunk of an archive, and returns it with the writer.
 async fn piece(mut packing: Packing<Items>) -> Result<(Vec<u8>, Packing<Items>), Refused> {
     let next = move || packing.next_piece().map(|piece| (piece, packing));
     jobs::run("export", next).await?.map_err(|error| {
@@ -105,18 +105,18 @@ async fn piece(mut packing: Packing<Items>) -> Result<(Vec<u8>, Packing<Items>),
     })
 }
 
-/// A file that is generated while it is sent.
+/// An archive that is generated while it is sent.
 struct Sending {
     /// Generated but not sent yet.
     ready: VecDeque<Vec<u8>>,
     rest: Packing<Items>,
     tenant: Tenant,
-    /// Held until the last piece is sent or the client disconnects.
+    /// Held until the last chunk is sent or the client disconnects.
     _seat: Permit,
 }
 
 impl Sending {
-    /// Sends one piece after the other; each restarts the client's time to read.
+    /// Streams the chunks; each one restarts the client's read deadline.
     fn pieces(self, patience: Option<DeadlineExtension>) -> impl Stream<Item = io::Result<Bytes>> {
         stream::try_unfold(self, move |mut sending| {
             if let Some(patience) = &patience {
@@ -224,8 +224,8 @@ pub async fn import(api: &Api, input: &Input<'_>) -> Answered {
     Ok(told(input, &report))
 }
 
-/// Adds the entries that are not configs to the report, named as Nacos names them: what is
-/// missing on one side has a remark before its name.
+/// Adds the entries that are not configs to the report. As in Nacos, the name of an entry that is
+/// missing from the metadata or the files has a prefix that says so.
 fn add(input: &Input<'_>, report: &mut Value, unrecognized: Vec<Unrecognized>) {
     if unrecognized.is_empty() {
         return;
@@ -366,7 +366,7 @@ async fn exists(api: &Api, namespace: &str) -> Result<bool, Refused> {
     }
 }
 
-/// Checks the user's right to a config, if authentication is on.
+/// Checks the user's permission for a config, if authentication is enabled.
 fn may(api: &Api, input: &Input<'_>, action: Action, name: ConfigName<'_>) -> Result<(), Fail> {
     let ConfigName { data_id, group, namespace } = name;
     let resource = Resource::Item { namespace, group, kind: Kind::Config, name: data_id };
@@ -502,8 +502,8 @@ enum Failure {
     NothingSelected,
 }
 
-/// Responds with Nacos' text and the details: after it, or beside it in v1, whose programs compare
-/// the text.
+/// Responds with Nacos' message and the reason: appended to it, or in a separate field in v1, whose
+/// clients compare the message.
 fn failed(input: &Input<'_>, failure: Failure, why: &str) -> Reply {
     failed_with(input, failure, why, json!({ "succCount": 0 }))
 }
@@ -529,7 +529,7 @@ fn failed_with(input: &Input<'_>, failure: Failure, why: &str, mut data: Value) 
     reply::json(StatusCode::OK, json.to_string())
 }
 
-/// The code and text of v1.
+/// The error code and message in v1.
 fn of_v1(failure: Failure) -> (i32, &'static str) {
     match failure {
         Failure::NoNamespace => (100_001, "目标 namespace 不存在"),

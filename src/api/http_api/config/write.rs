@@ -45,7 +45,7 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> Answered {
     let answer = api.ask(Call::Config(call)).await?;
     match decided(answer) {
         Ok(()) => Ok(done(input.version)),
-        // In v1 a refused publish only returns `false`.
+        // In v1 a rejected publish only returns `false`.
         Err(refused) if input.version == Version::V1 && refused.reason != Reason::Busy => {
             Ok(reply::json(response::status_of(refused.reason), "false"))
         }

@@ -1,5 +1,5 @@
-//! Answered as soon as a service has changed: `/v3/console/nacre/changes`. So a page shows a change
-//! at once, and costs nothing in between.
+//! A long poll for changes of a service: `/v3/console/nacre/changes`. It lets a page show a change
+//! immediately without polling.
 
 use super::{Api, Refused};
 use crate::http_api::input::Input;
@@ -11,10 +11,10 @@ use nacre_transport::http1::pause;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// Seconds that a request is held. Proxies end those that take a minute.
+/// Seconds that a request is held. Proxies time out requests after a minute.
 const HELD_SECONDS: u16 = 25;
 
-/// Seconds for the response after that.
+/// Additional seconds for sending the response.
 const BEYOND_SECONDS: u16 = 5;
 
 /// The revision of a service, once it is higher than `since`; the same one if nothing has changed.

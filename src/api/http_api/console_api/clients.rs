@@ -1,4 +1,4 @@
-//! Connected clients of all nodes, and what one of them does: `/v3/console/nacre/clients`.
+//! Connected clients of all nodes, and the details of one: `/v3/console/nacre/clients`.
 
 use super::nodes::{self, Question, ask_all, own_address};
 use super::{Api, Refused, may_read, rows, strange};
@@ -24,10 +24,11 @@ use std::collections::BTreeMap;
 /// Maximum clients of one page.
 const PAGE_SIZE_MAX: i64 = 100;
 
-/// Queries of one request: each visits at most 2,048 connections. The response says where to go on.
+/// Queries per request; each visits at most 2,048 connections. The response has a cursor to
+/// continue from.
 const LOOKS_MAX: usize = 64;
 
-/// Where the next page begins: a node, and a core and a connection of it.
+/// Parses a page cursor: a node, and a core and connection slot on it.
 fn position(text: &str) -> Option<(&str, (u16, u32))> {
     let mut parts = text.splitn(3, '.');
     let (core, slot) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
@@ -35,12 +36,12 @@ fn position(text: &str) -> Option<(&str, (u16, u32))> {
 }
 
 /// One page of the clients whose id, address or application contains `text`; with `doesNotRead`,
-/// only of those that read nothing.
+/// only those that have stopped reading their socket.
 pub async fn page(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
     let (_, page_size) = input.page(PAGE_SIZE_MAX, PAGE_SIZE_MAX)?;
     let size = usize::try_from(page_size).unwrap_or(1);
     let stuck = input.flag("doesNotRead")?.unwrap_or_default();
-    // The order of nodes must be the same whichever is asked.
+    // The order of nodes must be the same on every node.
     let members = api.facts.members.now();
     let mut addresses: Vec<&str> = members.iter().map(|of| of.address.as_str()).collect();
     addresses.sort_unstable();
@@ -85,8 +86,8 @@ pub async fn page(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
     Ok(json!({ "rows": found, "next": next, "silent": silent }))
 }
 
-/// Other users than administrators see the clients of a namespace if they may read all its configs.
-/// Naming clients have no namespace; they are listed with their services.
+/// Non-administrators see the clients of a namespace if they may read all its configs. Naming
+/// clients have no namespace; they are listed with their services.
 fn may_see(api: &Api, input: &Input<'_>, row: &Value) -> bool {
     let tenant = row["namespaceId"].as_str().unwrap_or_default();
     if !tenant.is_empty() && !input.reach.reads_in(tenant) {
@@ -98,7 +99,7 @@ fn may_see(api: &Api, input: &Input<'_>, row: &Value) -> bool {
     granted.is_administrator() || !tenant.is_empty() && granted.decide(Action::Read, &whole).is_ok()
 }
 
-/// Clients of this node, from a core and a connection on.
+/// Clients of this node, starting at a core and connection slot.
 pub async fn own(
     api: &Api,
     text: &str,
@@ -183,7 +184,7 @@ pub async fn one(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
 /// One client, if it is connected to this node; else `null`.
 pub async fn own_one(api: &Api, id: &str) -> Result<Value, Refused> {
     if find::address_of(id).is_some() {
-        // Looks at everything without a connection, which costs as much as a search.
+        // Scans all clients without a connection, which costs as much as a search.
         let _walking = api.searches.enter()?;
         return match find::client(api, id, Version::V3).await {
             Ok(found) => by_address(id, &found).await,
@@ -215,7 +216,7 @@ pub async fn own_one(api: &Api, id: &str) -> Result<Value, Refused> {
     Ok(client)
 }
 
-/// A JSON array, built in slices.
+/// Builds a JSON array, yielding to other tasks periodically.
 async fn encoded<T>(
     rows: impl IntoIterator<Item = T>,
     encode: impl Fn(T) -> Value,
@@ -276,7 +277,7 @@ async fn by_address(id: &str, found: &Found) -> Result<Value, Refused> {
     Ok(client)
 }
 
-/// The configs that a connection listens to, and whether it has the newest text of each.
+/// The configs that a connection listens to, and whether it has the latest content of each.
 async fn listened(
     api: &Api,
     row: &nacre_shards::message::inspection::clients::ConnectionRow,
@@ -305,8 +306,8 @@ async fn listened(
     Ok(all)
 }
 
-/// Takes all instances of a client out, or puts them in again. Says which services changed, and
-/// which may not be changed by this user.
+/// Disables or enables all instances of a client. Returns the services that changed, and those that
+/// this user may not change.
 pub async fn set_enabled(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
     input.required("enabled")?;
     let enabled = input.flag("enabled")?.unwrap_or_default();

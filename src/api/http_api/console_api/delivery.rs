@@ -1,4 +1,4 @@
-//! Who has the newest state of a config or service, on all nodes.
+//! Which clients, on all nodes, have the latest state of a config or service.
 
 use super::nodes::{Name, Question, ask_all};
 use super::{Api, Refused, polls, response, rows, strange};
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 /// Clients listed; all are counted.
 const ROWS_MAX: usize = 100;
 
-/// What clients are told the changes of.
+/// The kind of resource whose changes are pushed to clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Followed {
     Config,
@@ -27,7 +27,7 @@ pub async fn everywhere(api: &Api, of: Followed, name: [&str; 3], with_polls: bo
     };
     let sum = |key| numbers(key).iter().sum::<u64>();
     let mut clients: Vec<&Value> = said.answers.iter().flat_map(|(_, all)| rows(all)).collect();
-    // Those without the newest state are first.
+    // Outdated clients come first.
     clients.sort_by_key(|client| client["hasNewest"] == true);
     clients.truncate(ROWS_MAX);
     let mut all = json!({

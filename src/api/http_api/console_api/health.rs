@@ -87,7 +87,7 @@ fn joined(places: &[At], hosts: &[Value], said: NodeResponses) -> (Vec<Value>, V
     (all, said.silent)
 }
 
-/// What this node knows about instances of a service, each with its position in `places`.
+/// This node's health details for instances of a service, each with its index in `addresses`.
 pub async fn own(api: &Api, service: &Name, places: &[At]) -> Result<Value, Refused> {
     let (namespace, group, name) = service;
     let service = ServiceKey::new(namespace, group, name)?;
@@ -153,7 +153,7 @@ fn row(
     })
 }
 
-/// Why a check has failed; `None` if it has not, or says nothing about the instance.
+/// Why a check failed; `None` if it passed or was inconclusive.
 fn failure(outcome: Outcome) -> Option<&'static str> {
     match outcome {
         Outcome::Passed | Outcome::Unable | Outcome::Unimplemented => None,

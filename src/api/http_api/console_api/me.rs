@@ -1,5 +1,5 @@
-//! Who asks, and what he may do in each namespace: `/v3/console/nacre/me`. The console shows only
-//! what works; the server decides on each request.
+//! The caller's identity and permissions in each namespace: `/v3/console/nacre/me`. The console
+//! uses them to hide unavailable actions; the server still authorizes each request.
 
 use super::{Api, Refused};
 use crate::http_api::input::Input;
@@ -10,14 +10,14 @@ use nacre_shards::auth::{Action, Granted, Kind, Resource};
 use nacre_shards::message::answer::Reason;
 use serde_json::{Value, json};
 
-/// Administrators may ask about others.
+/// Administrators may query other users.
 pub async fn of(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
     let own = input.who.as_ref().map(|who| &who.user);
     let own_name = own.map(|own| &*own.name);
     let other = input.get("username").map(str::trim).filter(|other| Some(*other) != own_name);
     let identities = api.authenticator.identities().kept();
     if let Some(other) = other {
-        // While logins are off, only who is on this machine: as for the lists of users.
+        // If authentication is disabled, only loopback clients may, as for the user lists.
         let may = own.map_or(input.is_local(), |own| api.authenticator.is_administrator(own));
         if !may {
             let text = "only administrators may view the permissions of other users";
@@ -29,7 +29,7 @@ pub async fn of(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
         }
     }
     let user = other.or(own_name);
-    // While logins are off, everybody may do everything.
+    // If authentication is disabled, everything is allowed.
     let granted = match other {
         Some(other) => Some(identities.granted(&other.into())),
         None => own.map(|own| identities.granted(own)),

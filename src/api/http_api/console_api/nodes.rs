@@ -1,5 +1,5 @@
-//! Questions to the other nodes of the cluster. Each answers for itself alone; the node that was
-//! asked first has checked the rights of its client.
+//! Queries to the other nodes of the cluster. Each replies with its local data only; the node that
+//! received the HTTP request has already authorized it.
 
 use super::{Followed, own};
 use crate::http_api::client::subscribers::Search;
@@ -22,13 +22,13 @@ pub type Name = (String, String, String);
 /// Address, port and cluster of an instance.
 pub type At = (String, i32, String);
 
-/// A question to one node. Nodes of other versions may know fewer.
+/// A query to one node. Nodes of other versions may not support all variants.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Question {
     /// Why these instances of a service are healthy or not.
     Health { service: Name, places: Vec<At> },
-    /// Clients whose id, address or application contains the text, from a position on. `stuck`:
-    /// only those that read nothing.
+    /// Clients whose id, address or application contains the text, starting at a cursor. `stuck`:
+    /// only those that have stopped reading their socket.
     Clients {
         text: String,
         #[serde(default)]
@@ -38,33 +38,33 @@ pub enum Question {
     },
     /// Everything about one client.
     Client { id: String },
-    /// Who has the newest state of a config or service.
+    /// Which clients have the latest state of a config or service.
     Delivery { of: Followed, name: Name },
     /// The counts of the long polls since each recent change of a config.
     PollReceipts(Name),
-    /// Services that need somebody.
+    /// Services that need attention.
     Troubles,
-    /// Subscribers of services, from a position on.
+    /// Subscribers of services, starting at an offset.
     Subscribers { of: Search, from: u64, rows: usize },
-    /// Who listens to a config, or what a client listens to.
+    /// The listeners of a config, or the configs that a client listens to.
     Listeners(Listening),
-    /// The rules for requests and connections.
+    /// The rate and connection limit rules.
     Rules,
     /// Which plugins are enabled.
     Plugins,
-    /// No question: the node puts this rule in force and keeps it. Without a point it is the one
-    /// for connections; a blank text ends the rule.
+    /// A write: the node applies and persists this rule. Without a point it is the connection rule;
+    /// blank text removes the rule.
     PutRule { point: Option<String>, text: String },
 }
 
-/// What the nodes said, each with its address, and the addresses of those that said nothing.
+/// The nodes' replies with their addresses, and the addresses of the nodes that did not reply.
 #[derive(Debug, Default)]
 pub struct NodeResponses {
     pub answers: Vec<(String, Value)>,
     pub silent: Vec<String>,
 }
 
-/// Answers another node. Empty: this one cannot.
+/// Handles a query from another node. The reply is empty on failure.
 pub async fn answer(api: &Api, question: &[u8]) -> Bytes {
     let Ok(question) = serde_json::from_slice(question) else { return Bytes::new() };
     match own(api, &question).await {
@@ -73,14 +73,14 @@ pub async fn answer(api: &Api, question: &[u8]) -> Bytes {
     }
 }
 
-/// The address of this node, as other nodes call it; blank if it runs alone.
+/// This node's address in the cluster; empty on a standalone node.
 pub fn own_address(api: &Api) -> String {
     let members = api.facts.members.now();
     let own = members.iter().find(|member| member.standing == Standing::Own);
     own.map(|own| own.address.clone()).unwrap_or_default()
 }
 
-/// Asks all nodes at once, this one first.
+/// Queries all nodes concurrently. This node's reply comes first.
 ///
 /// # Errors
 /// A core of this node does not answer.
@@ -90,11 +90,11 @@ pub async fn ask_all(api: &Api, question: &Question) -> Result<NodeResponses, Re
     Ok(responses)
 }
 
-/// Asks the other nodes concurrently.
+/// Queries the other nodes concurrently.
 pub async fn ask_others(api: &Api, question: &Question) -> NodeResponses {
     let members = api.facts.members.now();
     let others = members.iter().filter(|member| member.standing != Standing::Own);
-    // All questions are sent before the first answer is awaited.
+    // All queries are sent before the first reply is awaited.
     let asked: Vec<_> = others.map(|member| (member, ask(api, member, question))).collect();
     let mut responses = NodeResponses::default();
     for (member, answer) in asked {
@@ -109,7 +109,7 @@ pub async fn ask_others(api: &Api, question: &Question) -> NodeResponses {
     responses
 }
 
-/// Asks one node; `None` if it does not answer.
+/// Queries one node; `None` if it does not reply.
 pub async fn ask_one(api: &Api, member: &Member, question: &Question) -> Option<Value> {
     decoded(ask(api, member, question)?.await).await
 }
@@ -123,7 +123,7 @@ fn ask<'a>(
         return None;
     }
     let question = serde_json::to_vec(question).ok()?.into();
-    // Any core can pass it on to the links.
+    // Any core can forward it to the peer links.
     let request = Box::new(Request::Ask { to: member.node, question });
     Some(api.ask(Call::Distro { core: Core(0), request }))
 }

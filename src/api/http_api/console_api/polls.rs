@@ -52,7 +52,7 @@ pub async fn own(api: &Api, (namespace, group, data_id): &Name) -> Result<Value,
 }
 
 /// The outdated clients of all nodes, and the number of those that have returned and are polling.
-/// Null if more nodes than the `unreachable` ones do not respond, as those of earlier releases.
+/// Null if more than `unreachable` nodes do not respond, as nodes of earlier releases do not.
 pub async fn outdated(api: &Api, name: Name, unreachable: usize) -> Result<Value, Refused> {
     let responses = ask_all(api, &Question::PollReceipts(name)).await?;
     if responses.silent.len() > unreachable {

@@ -1,6 +1,6 @@
-//! Rules for requests and connections (`plugins::limits`): what is in force on each node, and
-//! changing it. Each node keeps its own rule files, so a change is sent to all of them; those that
-//! did not take it are named.
+//! Lists and changes the rate and connection limit rules (`plugins::limits`). Each node keeps its
+//! own rule files, so a change is sent to all nodes; the response lists those that did not apply
+//! it.
 
 use super::nodes::{Question, ask_all, own_address};
 use crate::http_api::input::Input;
@@ -15,7 +15,7 @@ use std::sync::Arc;
 const OFF: &str =
     "rate limiting is disabled; start the node with nacos.plugin.control.manager.type=nacos";
 
-/// What is in force, node by node.
+/// The active rules of each node.
 pub async fn list(api: &Api) -> Result<Value, Refused> {
     let said = ask_all(api, &Question::Rules).await?;
     let nodes = said.answers.into_iter().map(|(node, mut rules)| {
@@ -26,7 +26,7 @@ pub async fn list(api: &Api) -> Result<Value, Refused> {
     Ok(json!({ "nodes": nodes.collect::<Vec<_>>(), "silent": said.silent, "points": points }))
 }
 
-/// What is in force on this node.
+/// The active rules of this node.
 pub fn own(api: &Api) -> Value {
     let (limits, metrics) = (&api.facts.limits, &api.facts.metrics);
     let (max, refused) = limits.connections();
@@ -81,12 +81,12 @@ pub async fn set(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
     change(api, Some(point), file.to_string()).await
 }
 
-/// Ends the rule of a point.
+/// Removes the rule of a point.
 pub async fn end(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
     change(api, Some(point(input)?), String::new()).await
 }
 
-/// Sets the rule for connections. What is not given is off.
+/// Sets the connection rule. Omitted limits are disabled.
 pub async fn set_connections(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
     let max = input.get("countLimit").map(|text| {
         text.parse::<i64>().map_err(|_| {
@@ -101,7 +101,7 @@ pub async fn set_connections(api: &Api, input: &Input<'_>) -> Result<Value, Refu
     change(api, None, file.to_string()).await
 }
 
-/// Ends the rule for connections.
+/// Removes the connection rule.
 pub async fn end_connections(api: &Api) -> Result<Value, Refused> {
     change(api, None, String::new()).await
 }
@@ -117,7 +117,7 @@ fn point(input: &Input<'_>) -> Result<Point, Refused> {
     })
 }
 
-/// Changes this node first: what it refuses, no other node gets.
+/// Applies the change locally first, so that a rule that this node rejects reaches no other node.
 async fn change(api: &Api, point: Option<Point>, text: String) -> Result<Value, Refused> {
     if api.facts.plugins.rules.is_none() {
         return Err(Refused::invalid(OFF));

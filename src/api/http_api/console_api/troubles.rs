@@ -1,5 +1,5 @@
-//! Services with health problems: `/v3/console/nacre/troubles`. All services are scanned once in
-//! [`CACHE_US`], however many consoles ask.
+//! Services with health problems: `/v3/console/nacre/troubles`. All services are scanned at most
+//! once per [`CACHE_US`], however many consoles request it.
 
 use super::nodes::{self, Question};
 use super::{Api, Refused, may_read, rows, strange};
@@ -163,7 +163,7 @@ pub async fn own(api: &Api) -> Result<Value, Refused> {
         }
     })
     .await;
-    // Namespaces take turns, so that none displaces the others.
+    // Round-robin over the namespaces, so that none displaces the others.
     let mut reported = Top::new(REPORTED_MAX);
     for worst in namespaces.into_values() {
         for_each(worst.into_page(0).await.into_iter().enumerate(), |it| reported.push(it)).await;

@@ -34,7 +34,7 @@ const WAIT_MAX_MS: u64 = 600_000;
 /// Time for the response after the wait.
 const RESPONSE_SECONDS: u16 = 30;
 
-/// The work of a response besides its bytes; see [`TURN`].
+/// The fixed cost of a response, besides its bytes; see [`TURN`].
 const RESPONSE_WORK: usize = TURN / 32;
 
 thread_local! {
@@ -43,7 +43,7 @@ thread_local! {
 
 /// The parameters of a blocking query.
 pub struct Wait {
-    /// That of the response which the client has; 0 if none.
+    /// The index of the client's last response; 0 if none.
     pub index: u64,
     duration_ms: u64,
 }
@@ -104,7 +104,7 @@ pub struct Blocked<'a> {
     request: &'a Request<'a>,
     services: &'a [ServiceKey],
     deadline_ms: u64,
-    /// That of the identity table at the last check.
+    /// The epoch of the identity table at the last check.
     epoch: Option<u64>,
 }
 
@@ -147,7 +147,7 @@ pub fn index_of<'a>(documents: impl IntoIterator<Item = &'a Rc<Document>>) -> u6
     instance::digest(&Vec::from_iter(digests.flat_map(u64::to_le_bytes))) + 1
 }
 
-/// Joins documents between two `brackets`. A large response is streamed from the shared pieces, so
+/// Joins documents between two `brackets`. A large response is streamed from the shared chunks, so
 /// it is neither copied nor compressed for each client.
 pub async fn respond(
     request: &Request<'_>,
@@ -184,7 +184,7 @@ pub async fn respond(
     })
 }
 
-/// Keeps `documents` until they are sent, because they account for the memory of the pieces.
+/// Keeps `documents` until they are sent, because they account for the memory of the chunks.
 fn streamed(pieces: Vec<Bytes>, documents: Vec<Rc<Document>>) -> Reply {
     let state = (pieces.into_iter(), 0, documents);
     let pieces = stream::unfold(state, |(mut pieces, mut unpaced, documents)| async move {

@@ -42,8 +42,8 @@ pub enum Key {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Freshness {
     Current,
-    /// An outdated document will do for [`REST_FACTOR`] times as long as its build took, so that
-    /// the watchers of a changing namespace do not keep a core busy.
+    /// A stale document is accepted for [`STALE_FACTOR`] times its build time, so that the watchers
+    /// of a changing namespace do not keep a core busy.
     Eventual,
 }
 

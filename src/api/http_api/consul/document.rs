@@ -8,7 +8,7 @@ use nacre_shards::message::answer::Refused;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
 
-/// The size from which a piece of a document is complete.
+/// The size at which a chunk of a document ends.
 pub const PIECE_BYTES: usize = 128 << 10;
 
 /// The size of a document: some 200,000 checks, or a million names.

@@ -99,7 +99,7 @@ impl Instance {
         self.metadata.contains_key(ID_KEY) || self.metadata.contains_key(DAPR_PORT)
     }
 
-    /// Those of its Consul registration, or else its metadata: Traefik reads only tags.
+    /// The tags of its Consul registration, or else its metadata as tags: Traefik reads only tags.
     pub fn tags(&self) -> Vec<String> {
         if self.metadata.contains_key(ID_KEY) {
             let tags = self.metadata.get(TAGS_KEY);

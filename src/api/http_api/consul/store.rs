@@ -29,7 +29,7 @@ pub const BODY_BYTES_MAX: usize = 64 * 1024;
 /// only with their service, and `dapr run` picks a new check port at each start.
 const CLUSTER_REUSE_THRESHOLD: usize = 256;
 
-/// Errors that end with a leader election.
+/// Errors that resolve once a leader is elected.
 const TRANSIENT: [Option<Unavailable>; 4] = [
     Some(Unavailable::Write(Uncommitted::NoLeader)),
     Some(Unavailable::Write(Uncommitted::Unknown)),

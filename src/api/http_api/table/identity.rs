@@ -14,7 +14,8 @@ pub static OPERATIONS: &[Operation] = &[
         .legacy(Post, "/v1/auth/login", Open, FREE)
         .legacy(Post, "/v1/auth/users/login", Open, FREE)
         .route(Post, "/v3/auth/user/login", FREE),
-    // Nacos has the next two below /v1 only, and providers know the second one.
+    // Nacos has the next two under /v1 only, and the second is registered with providers as the
+    // redirect URI.
     handler!(|api, _| single_sign_on::begin(api, provider(api)?).await)
         .public()
         .effect(Effect::Login)

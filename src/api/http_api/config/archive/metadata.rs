@@ -9,8 +9,8 @@ use serde_saphyr::{Error, Options};
 use std::borrow::Cow;
 use std::collections::HashMap;
 
-/// Bytes of all texts in `.metadata.yml`, including those repeated by aliases: enough for ten
-/// thousand configs with texts of maximum length.
+/// Bytes of all strings in `.metadata.yml`, including those repeated by aliases: enough for ten
+/// thousand configs with strings of maximum length.
 const TEXTS_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// YAML nodes per config in `.metadata.yml`: twelve are needed, the others allow additional fields.
@@ -26,7 +26,7 @@ struct Document {
     metadata: Option<Vec<Described>>,
 }
 
-/// One config. Texts that look like numbers or booleans are kept as written.
+/// One config. Strings that look like numbers or booleans are kept as written.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Described {
@@ -72,7 +72,7 @@ pub fn listed(text: &str) -> Result<Vec<Item>, ArchiveError> {
     list.into_iter().enumerate().map(item).collect()
 }
 
-/// Servers may write duplicate keys: the last one counts.
+/// Servers may write duplicate keys: the last one wins.
 fn options() -> Options {
     let nodes = ENTRIES_MAX * NODES_EACH_MAX;
     serde_saphyr::options! {
@@ -121,7 +121,7 @@ fn printable(text: &str) -> Cow<'_, str> {
     Cow::Owned(out)
 }
 
-/// One config for `.metadata.yml`. Texts are quoted as in JSON, which is valid YAML.
+/// Encodes one config for `.metadata.yml`. Strings are quoted as in JSON, which is valid YAML.
 pub fn described(item: &Item) -> String {
     let mut out = Vec::new();
     for (at, (key, value)) in [

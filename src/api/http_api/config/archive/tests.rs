@@ -293,7 +293,7 @@ fn names_are_read_as_other_systems_write_them() {
     let cases: [Case<'_>; 3] = [
         (&[("G\\a", b"x"), (METADATA, listed)], &[]),
         (&[("./G/a", b"x"), ("./.metadata.yml", listed)], &[]),
-        // The folder of an unpacked export, packed again.
+        // The directory of an unpacked export, repacked.
         (&folder, &["export/.DS_Store", "__MACOSX/export/._G"]),
     ];
     for (entries, others) in cases {
@@ -307,7 +307,7 @@ fn names_are_read_as_other_systems_write_them() {
         found(&unpacked).0
     };
     assert_eq!(configs(["export/G/a", "export/H/b", "export/.x"]), ["G/a text x", "H/b text x"]);
-    // Not a common top folder: `G` is a group, and `G/H/b` is nested too deeply.
+    // Not a common top-level directory: `G` is a group, and `G/H/b` is nested too deeply.
     assert_eq!(configs(["G/.env", "G/a", "G/H/b"]), ["G/.env text x", "G/a text x"]);
 }
 

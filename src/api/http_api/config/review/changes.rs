@@ -1,19 +1,19 @@
-//! The difference of two texts, as hunks of lines in which the changed words are marked.
+//! The diff of two texts, as hunks of lines in which the changed words are marked.
 
 use nacre_reconcile::diff;
 use serde_json::{Value, json};
 use similar::{ChangeTag, DiffOp, InlineChange, InlineChangeOptions, TextDiff};
 
-/// Lines shown of one difference.
+/// Maximum lines of one diff.
 const LINES_MAX: usize = 5_000;
 
 /// The work of marking words: the sum of the squares of the changes' sizes in bytes. Changes beyond
 /// it are shown without marks.
 const WORDS_WORK_MAX: usize = (16 * 1024) * (16 * 1024);
 
-/// The hunks, and how many lines were added and cut.
+/// The hunks, and the numbers of added and removed lines.
 ///
-/// A line has `parts`: unchanged and changed text in turns, beginning with an unchanged one.
+/// A line has `parts`: alternating unchanged and changed text, starting with unchanged text.
 pub fn between(before: &str, after: &str) -> Value {
     let (old, new) = (diff::lines(before), diff::lines(after));
     let edits = diff::diff(&old, &new).edits;
@@ -58,7 +58,7 @@ pub fn between(before: &str, after: &str) -> Value {
 fn shown(line: &InlineChange<'_, str>, start: (usize, usize)) -> Value {
     let mut parts = vec![String::new()];
     for (is_changed, text) in line.values() {
-        // Changed parts have odd places.
+        // Changed parts have odd indexes.
         if *is_changed != parts.len().is_multiple_of(2) {
             parts.push(String::new());
         }
@@ -83,7 +83,7 @@ fn shown(line: &InlineChange<'_, str>, start: (usize, usize)) -> Value {
         "before": line.old_index().map(|at| start.0 + at + 1),
         "after": line.new_index().map(|at| start.1 + at + 1),
         "parts": parts,
-        // The text ends here, without a line end.
+        // The last line has no trailing newline.
         "isOpen": is_open,
     })
 }

@@ -23,7 +23,7 @@ pub struct Listing {
     pub counts: Counts,
 }
 
-/// The instances of the whole service, whatever the filter.
+/// Counts for the whole service, regardless of the filter.
 #[derive(Serialize)]
 pub struct Counts {
     all: usize,
