@@ -43,7 +43,7 @@ pub struct Authenticator(Rc<Inner>);
 
 struct Inner {
     policy: Arc<Policy>,
-    /// Whether requests of gRPC clients are looked at.
+    /// Whether requests of gRPC clients need authorization.
     judges: bool,
     /// The policy service, if there is one.
     ext_authz: Option<ExtAuthz>,
@@ -58,7 +58,7 @@ struct Inner {
 struct State {
     clock: Clock,
     signs: ActiveKey,
-    /// Version of the configured key and epoch of the identity table that `signs` was chosen by;
+    /// Version of the configured key and epoch of the identity table when `active_key` was chosen;
     /// `None` before the first request.
     signs_since: Option<(u64, u64)>,
     tokens: Tokens,
@@ -123,13 +123,13 @@ pub enum Who {
     MustAsk,
 }
 
-/// Why a gRPC request cannot be carried out now.
+/// Why a gRPC request cannot be executed yet.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Undecided {
     Denied(Denial),
-    /// The password thread has to decide first.
+    /// A worker thread must verify the credentials first.
     MustProve,
-    /// The policy service has to answer these first.
+    /// The policy service must decide these checks first.
     MustConsult(Vec<Option<Question>>),
 }
 
@@ -190,7 +190,7 @@ impl Authenticator {
         &self.0.policy
     }
 
-    /// The replicated users and rights, shared by all cores.
+    /// The replicated users and permissions, shared by all cores.
     pub fn identities(&self) -> &auth::Shared {
         self.0.tables.identities()
     }
@@ -198,7 +198,7 @@ impl Authenticator {
     /// Authenticates a gRPC request by its headers, before its body is parsed.
     ///
     /// # Errors
-    /// Why the request is denied, or who has to decide first.
+    /// The request is denied, or needs an asynchronous check first.
     pub fn authenticate<'h>(
         &self,
         headers: impl Iterator<Item = (&'h str, &'h str)>,
@@ -216,10 +216,10 @@ impl Authenticator {
     /// clients is off; otherwise a cached token costs some 0.15 µs. A batch listen keeps only those
     /// contexts that the user may read.
     ///
-    /// `said` is what the policy service has answered to the questions of an earlier call.
+    /// `decisions` are the policy service's results for the checks that an earlier call returned.
     ///
     /// # Errors
-    /// Why the request is denied, or who has to decide first.
+    /// The request is denied, or needs an asynchronous check first.
     pub fn judge<'h>(
         &self,
         headers: impl Iterator<Item = (&'h str, &'h str)>,
@@ -265,8 +265,8 @@ impl Authenticator {
         Ok(claims)
     }
 
-    /// What the policy service must be asked about a request, in the order of its contexts; `None`
-    /// if it does not decide on it, or the user has no right anyway.
+    /// The policy checks for a request, in the order of its contexts; `None` if the policy service
+    /// does not control it, or the user lacks the permission anyway.
     fn questions(
         &self,
         service: &ExtAuthz,
@@ -290,10 +290,10 @@ impl Authenticator {
         questions.iter().any(Option::is_some).then_some(questions)
     }
 
-    /// The policy service's opinion on one request whose user has the right to it.
+    /// Queries the policy service about one request whose user has the permission.
     ///
     /// # Errors
-    /// It refuses, or does not answer.
+    /// The service denies the request, or does not respond.
     pub async fn consult(
         &self,
         claims: Option<&Claims>,
@@ -311,8 +311,8 @@ impl Authenticator {
         }
     }
 
-    /// The same for several things that one request is about. An answer for each, or none at all if
-    /// the service decides on none of them.
+    /// Queries the policy service about several resources of one request. Returns a decision for
+    /// each, or none if the service controls none of them.
     ///
     /// # Errors
     /// None of them is allowed.
@@ -336,7 +336,7 @@ impl Authenticator {
         service.ask_all(&questions, from, via).await
     }
 
-    /// The policy service's answers to the questions of [`Authenticator::judge`].
+    /// The policy service's decisions on the checks from [`Authenticator::authorize`].
     ///
     /// # Errors
     /// Nothing of the request is allowed.
@@ -351,10 +351,10 @@ impl Authenticator {
         }
     }
 
-    /// What the policy service lets somebody do in whole namespaces. Asks it.
+    /// Queries the policy service for the namespaces in which the caller may perform these actions.
     ///
     /// # Errors
-    /// Too many questions are under way.
+    /// Too many checks are in flight.
     pub async fn reach(
         &self,
         claims: Option<&Claims>,
@@ -366,7 +366,8 @@ impl Authenticator {
         Reach::of(service, &who, (from, via), actions).await
     }
 
-    /// Before [`Authenticator::reach`] was asked: nothing where the policy service decides.
+    /// The default until [`Authenticator::reach`] is called: denies everything that the policy
+    /// service controls.
     pub fn unknown_reach(&self) -> Reach {
         Reach::unknown(self.0.ext_authz.as_ref())
     }
@@ -376,7 +377,7 @@ impl Authenticator {
         self.0.ext_authz.as_ref()
     }
 
-    /// The user of these credentials, with cached rights if they are a known token.
+    /// The user of these credentials, with cached permissions if they are a cached token.
     fn known(
         &self,
         credentials: &Credentials<'_>,
@@ -450,7 +451,7 @@ impl Authenticator {
             None => Err(Denial::Invalid),
         };
         match (ours, &policy.oidc) {
-            // The algorithms of the two have nothing in common.
+            // This server and the provider use disjoint algorithms.
             (Err(Denial::Algorithm), Some(oidc)) => oidc.verify(token, now),
             (Ok(claims), _) if !policy.has_local_users() && !claims.is_of_provider() => {
                 Err(Unverified::Denied(Denial::Unknown))
@@ -523,7 +524,7 @@ impl Authenticator {
         *count += 1;
         let user: Box<str> = outcome?;
         let subject = all.subject(&user);
-        // The cache time starts now: the directory may have taken longer than it lasts.
+        // The cache TTL starts now: the LDAP request may have taken longer than the TTL.
         let now_ms = state.clock.tick().now.tick_ms;
         state.passwords.add((name, password), credential, user, now_ms);
         Ok(subject)
@@ -537,7 +538,7 @@ impl Authenticator {
     /// Hashes a new password.
     ///
     /// # Errors
-    /// Too many passwords are waiting; answer 503.
+    /// The password queue is full; respond with 503.
     pub async fn hash(&self, password: Password) -> Result<Option<String>, Denial> {
         match self.on_the_thread(Work::Hash(password)).await {
             Some(Done::Hashed(hash)) => Ok(hash),
@@ -593,10 +594,10 @@ impl Authenticator {
         Ok(Login { token, ttl_s, is_administrator, user, is_stored })
     }
 
-    /// Issues a token for the user whom the identity provider has sent back with a code.
+    /// Exchanges an authorization code from the identity provider for a token.
     ///
     /// # Errors
-    /// The provider does not vouch for him, or does not answer.
+    /// The identity provider rejects the login or is unreachable.
     pub async fn exchange(&self, brought: Exchange, from: IpAddr) -> Result<Login, Denial> {
         let now_ms = self.now().tick_ms;
         match self.on_the_thread(Work::Exchange { brought, from, now_ms }).await {
@@ -606,10 +607,10 @@ impl Authenticator {
         }
     }
 
-    /// What the identity provider has published; asks it if that is not known yet.
+    /// The identity provider's metadata, fetched if it is not cached.
     ///
     /// # Errors
-    /// It does not answer.
+    /// The provider is unreachable.
     pub async fn provider(&self) -> Result<Arc<Published>, Denial> {
         let oidc = self.0.policy.oidc.as_ref().ok_or(Denial::NoProvider)?;
         if oidc.published().is_none() {
@@ -647,12 +648,12 @@ impl Authenticator {
         }
     }
 
-    /// Whether this user has all rights.
+    /// Whether this user has all permissions.
     pub fn is_administrator(&self, user: &Subject) -> bool {
         self.identities().now().is_administrator(user)
     }
 
-    /// Whether this user has the right to access a resource.
+    /// Checks whether this user has permission to access a resource.
     ///
     /// # Errors
     /// [`Denial::Forbidden`].
@@ -670,7 +671,7 @@ impl Authenticator {
         self.0.policy.guards(scope)
     }
 
-    /// Whether this is a user of a directory or an identity provider, who has no password here.
+    /// Whether this is an LDAP or OpenID user, who has no local password.
     pub fn is_elsewhere(&self, user: &str) -> bool {
         self.0.policy.is_external(user)
     }
@@ -752,7 +753,7 @@ impl Authenticator {
     }
 }
 
-/// Who is named to the policy service; nobody while clients need no login.
+/// The principal that is sent to the policy service; anonymous if client authentication is off.
 fn asker(claims: Option<&Claims>, all: &Identities) -> Rc<Asker> {
     let Some(Claims { user, .. }) = claims else { return Rc::default() };
     let roles = all.roles_of(user).collect::<Vec<_>>().join(",");

@@ -47,7 +47,7 @@ impl std::fmt::Debug for Credentials<'_> {
 
 impl<'a> Credentials<'a> {
     /// Adds a header or parameter, if it has one of the names above. If one occurs twice, the last
-    /// one counts.
+    /// one wins.
     pub fn add(&mut self, name: &str, value: &'a str) {
         // Comparing lengths first excludes almost every header.
         let place = match name.len() {

@@ -1,7 +1,8 @@
-//! A policy service of the operator's, by Envoy's `ext_authz` protocol: a second opinion on what is
-//! read and changed in some namespaces. Open Policy Agent and others speak it.
+//! External authorization by a policy service that speaks Envoy's `ext_authz` protocol, such as
+//! Open Policy Agent. It checks reads and writes in the configured namespaces.
 //!
-//! It is asked after the user's own permissions have allowed a request, so it can only take away.
+//! It is queried after the user's own permissions have allowed a request, so it can only restrict
+//! access.
 
 pub mod address;
 mod answers;
@@ -24,23 +25,23 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The settings.
+/// The settings of external authorization.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rules {
     pub address: Address,
-    /// The namespaces it decides on.
+    /// The namespaces that the service controls.
     pub namespaces: Vec<String>,
-    /// How long a request waits for its answer.
+    /// The timeout of a check.
     pub timeout: Duration,
-    /// What counts when it does not answer.
+    /// Whether requests are allowed when the service does not respond.
     pub allows_without_answer: bool,
-    /// How long an answer is used again. Zero: not at all.
+    /// How long a decision is cached. Zero disables the cache.
     pub remembered: Duration,
 }
 
 impl Rules {
-    /// The place of a namespace in the list, if the service decides on it. Spaces around a name do
-    /// not count where requests are carried out, and so not here.
+    /// The index of a namespace in the list, if the service controls it. Surrounding spaces are
+    /// ignored, as they are when requests are executed.
     fn position(&self, namespace: &str) -> Option<usize> {
         let namespace = match namespace.trim() {
             "" => PUBLIC,
@@ -49,7 +50,7 @@ impl Rules {
         self.namespaces.iter().position(|known| known == namespace)
     }
 
-    /// Whether the service decides on this.
+    /// Whether the service controls this resource.
     pub fn concern(&self, resource: &Resource<'_>) -> bool {
         match resource {
             Resource::Item { namespace, .. } => self.position(namespace).is_some(),
@@ -58,20 +59,20 @@ impl Rules {
     }
 }
 
-/// Answers since the start of a core.
+/// Check results since the start of a core.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
     pub allowed: u64,
     pub refused: u64,
-    /// Answers that were used again.
+    /// Decisions served from the cache.
     pub remembered: u64,
-    /// It did not answer in time, or could not be reached.
+    /// The service timed out or was unreachable.
     pub silent: u64,
-    /// Not asked: too many questions were under way.
+    /// Not sent: too many checks were in flight.
     pub busy: u64,
 }
 
-/// The service, as one core asks it. Cheap to clone.
+/// One core's client of the policy service. Cheap to clone.
 #[derive(Clone)]
 pub struct ExtAuthz(Rc<Inner>);
 
@@ -83,7 +84,7 @@ struct Inner {
     counts: Cell<Counts>,
 }
 
-/// Room for some questions, until it is dropped.
+/// Capacity for some in-flight checks, released on drop.
 struct Room<'a>(&'a Cell<usize>, usize);
 
 impl Drop for Room<'_> {
@@ -93,7 +94,7 @@ impl Drop for Room<'_> {
 }
 
 impl ExtAuthz {
-    /// Connects with the first question.
+    /// Connects lazily, at the first check.
     pub fn new(rules: Arc<Rules>) -> Self {
         Self(Rc::new(Inner {
             client: Client::new(rules.address.clone()),
@@ -118,21 +119,21 @@ impl ExtAuthz {
         self.0.counts.set(counts);
     }
 
-    /// Asks one question.
+    /// Runs one check.
     ///
     /// # Errors
-    /// The request is refused.
+    /// The request is denied.
     pub async fn ask(&self, question: &Question, from: IpAddr, via: Via) -> Result<(), Denial> {
         let _room = self.room(1)?;
         self.answer(question, from, via).await
     }
 
-    /// Asks several questions of one request, many at a time. An answer for each; `None` is one
-    /// that needs no question.
+    /// Runs the checks of one request concurrently, and returns a decision for each. `None` needs
+    /// no check and is allowed.
     ///
     /// # Errors
-    /// Nothing of it is allowed, or one has no answer: a client that repeats the request then gets
-    /// all of them, and the others are remembered.
+    /// All are denied, or one got no response. A client that retries then gets all decisions, the
+    /// others from the cache.
     pub async fn ask_all(
         &self,
         questions: &[Option<Question>],
@@ -202,26 +203,27 @@ impl ExtAuthz {
     }
 }
 
-/// What the policy service lets one caller do in whole namespaces, for answers and changes that are
-/// about many things.
+/// What the policy service allows one caller in whole namespaces, for requests that read or write
+/// many resources.
 #[derive(Debug, Clone, Default)]
 pub struct Reach {
     /// `None`: there is no such service.
     rules: Option<Arc<Rules>>,
-    /// Read and write, in the order of the rules' namespaces. Empty: it was not asked.
+    /// Read and write, in the order of the configured namespaces. Empty if the service was not
+    /// queried.
     allowed: Box<[[bool; 2]]>,
 }
 
 impl Reach {
-    /// Before the service was asked: nothing in its namespaces.
+    /// The state before the service is queried: denies everything in its namespaces.
     pub fn unknown(service: Option<&ExtAuthz>) -> Self {
         Self { rules: service.map(|service| service.0.rules.clone()), allowed: Box::default() }
     }
 
-    /// Asks for each namespace.
+    /// Queries the service for each namespace.
     ///
     /// # Errors
-    /// Too many questions are under way.
+    /// Too many checks are in flight.
     pub async fn of(
         service: &ExtAuthz,
         who: &Rc<Asker>,
@@ -244,7 +246,7 @@ impl Reach {
         Ok(Self { rules: Some(rules), allowed: allowed.into() })
     }
 
-    /// Whether the service leaves this to the user's own permissions, or allows it.
+    /// Whether the service allows this, or does not control it.
     pub fn allows(&self, action: Action, resource: &Resource<'_>) -> bool {
         match resource {
             Resource::Item { namespace, .. } => self.allows_in(action, namespace),
@@ -252,7 +254,7 @@ impl Reach {
         }
     }
 
-    /// The same for reading in a namespace.
+    /// Whether the service allows reading in a namespace, or does not control it.
     pub fn reads_in(&self, namespace: &str) -> bool {
         self.allows_in(Action::Read, namespace)
     }

@@ -1,8 +1,8 @@
-//! The one-time token of the first start, which allows creating the first administrator from
-//! another machine. It is in a file that only the server's user can read. Reading it requires the
-//! same rights as using the local admin socket, so it opens no new way in.
+//! The one-time bootstrap token, which allows creating the first administrator from another
+//! machine. It is in a file that only the server's user can read. Reading it requires the same
+//! privileges as using the local admin socket, so it adds no attack surface.
 //!
-//! The token is valid for that one call only, and the replicated state refuses the call once there
+//! The token is valid for that one call only, and the replicated state rejects the call once there
 //! is an administrator. So it cannot be used twice, even if the file remains.
 
 use std::fs::{self, File, OpenOptions};
@@ -29,8 +29,7 @@ impl std::fmt::Debug for FirstToken {
 }
 
 impl FirstToken {
-    /// Reads the token that an earlier start has left, or makes a new one, which is not written
-    /// yet.
+    /// Reads the token of an earlier start, or generates a new one without writing it.
     pub fn of(data: &Path) -> Self {
         let path = data.join(FILE);
         let text = read(&path).unwrap_or_else(|| {
@@ -45,7 +44,7 @@ impl FirstToken {
         &self.path
     }
 
-    /// Compares in constant time for texts of the right length.
+    /// Compares in constant time if the length is correct.
     pub fn opens(&self, shown: &str) -> bool {
         let differences = shown.bytes().zip(self.text.bytes()).fold(0, |all, (a, b)| all | (a ^ b));
         shown.len() == self.text.len() && differences == 0
@@ -54,8 +53,7 @@ impl FirstToken {
     /// Writes the token to its file.
     ///
     /// # Errors
-    /// The file cannot be written; then the first administrator can only be created on this
-    /// machine.
+    /// The file cannot be written; then the first administrator can only be created from localhost.
     pub fn keep(&self) -> io::Result<()> {
         if read(&self.path).is_some_and(|kept| kept == self.text) {
             return Ok(());

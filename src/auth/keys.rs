@@ -22,7 +22,7 @@ pub struct Keys {
 }
 
 impl Keys {
-    /// `named` is the configured signer, `kept` the key in this node's file.
+    /// `configured` is the signer from the settings, `saved` the key in this node's file.
     pub fn new(named: Option<Signer>, kept: Option<Vec<u8>>) -> Self {
         let named = ArcSwapOption::new(named.map(Arc::new));
         Self { named, kept, ..Self::default() }
@@ -50,17 +50,17 @@ impl Keys {
         self.outdate();
     }
 
-    /// Has all tokens verified again, because keys of an identity provider have changed.
+    /// Forces all tokens to be verified again, because keys of an identity provider have changed.
     pub fn outdate(&self) {
         self.version.fetch_add(1, Ordering::Release);
     }
 
-    /// Counts a changed setting that is no valid key; the previous key stays in use.
+    /// Counts a changed setting that is not a valid key; the previous key stays in use.
     pub fn refuse(&self) {
         self.refused.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Numbers of accepted and of refused key changes since the start.
+    /// Numbers of accepted and of rejected key changes since the start.
     pub fn counts(&self) -> (u64, u64) {
         (self.named_count.load(Ordering::Relaxed), self.refused.load(Ordering::Relaxed))
     }

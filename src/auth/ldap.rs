@@ -29,7 +29,7 @@ pub enum Verdict {
     Right,
     /// No such user, more than one, a wrong password, or a user who may not log in.
     Wrong,
-    /// No server is reachable, or its response does not decide.
+    /// No server is reachable, or its response is inconclusive.
     Unreachable,
 }
 

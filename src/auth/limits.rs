@@ -19,7 +19,7 @@ pub const KEY_BYTES_HS512: usize = 64;
 /// Bytes of the key that is generated at the first start.
 pub const GENERATED_KEY_BYTES: usize = KEY_BYTES_HS512;
 
-/// Passwords that wait for the password thread: three seconds of its time. Further ones are refused
+/// Passwords queued for the password thread: three seconds of its time. Further ones are rejected
 /// with 503.
 pub const PASSWORD_JOBS_MAX: usize = 64;
 
@@ -85,7 +85,7 @@ pub const PROVIDER_JOBS_MAX: usize = 32;
 /// Bytes of a token of an identity provider. Those with many groups have some 8,000.
 pub const PROVIDER_TOKEN_BYTES_MAX: usize = 16_384;
 
-/// Bytes of one answer of a provider: a few keys with their certificates have some 10,000.
+/// Bytes of one provider response: a few keys with their certificates have about 10,000.
 pub const PROVIDER_ANSWER_BYTES_MAX: u64 = 262_144;
 
 /// Keys of a provider that are used; further ones are ignored. Providers have two or three.
@@ -94,42 +94,43 @@ pub const PROVIDER_KEYS_MAX: usize = 32;
 /// Timeout of one request to the provider, and of a job's wait in its queue, milliseconds.
 pub const PROVIDER_TIMEOUT_MS: u64 = 3_000;
 
-/// Pause after a failed question to a provider, and between two questions for unknown keys,
-/// milliseconds. A new key counts after this time at the latest.
+/// Pause after a failed request to a provider, and between two fetches for unknown keys,
+/// milliseconds. A new key is accepted after this time at the latest.
 pub const PROVIDER_REST_MS: u64 = 5_000;
 
-/// Bytes of a provider's word for an error that are logged.
+/// Bytes of a provider's error code that are logged.
 pub const PROVIDER_WORD_BYTES_MAX: usize = 64;
 
-/// Bytes of a name that a provider gives a user.
+/// Bytes of a user name from a provider.
 pub const PROVIDER_NAME_BYTES_MAX: usize = 128;
 
-/// Bytes of the names of all roles of such a user. They are part of the token that a login returns,
+/// Bytes of all role names of a provider's user. They are part of the token that a login returns,
 /// which each request carries.
 pub const PROVIDER_ROLES_BYTES_MAX: usize = 8_192;
 
-/// Questions to the policy service under way on one core. At 5,000 answers a second that is a fifth
-/// of a second of work. Further requests are answered 503.
+/// Policy checks in flight on one core: a fifth of a second of work at 5,000 checks a second.
+/// Further requests get 503.
 pub const POLICY_QUESTIONS_MAX: usize = 1_024;
 
-/// Of those, how many one request may have: a slow service must answer them within the deadline of
-/// one. A client that listens to more configs waits a little longer.
+/// Concurrent policy checks of one request: a slow service must complete them within a single
+/// check's timeout. A client that listens to more configs waits a little longer.
 pub const POLICY_QUESTIONS_AT_ONCE: usize = 32;
 
-/// Namespaces that the policy service decides on. Lists that show several of them ask for each.
+/// Namespaces that the policy service controls. A list that spans namespaces needs a check for
+/// each.
 pub const POLICY_NAMESPACES_MAX: usize = 64;
 
-/// Bytes of one answer of the policy service. Only its status is used.
+/// Bytes of one response of the policy service. Only its status is used.
 pub const POLICY_ANSWER_BYTES_MAX: usize = 32_768;
 
-/// Answers in one generation of a core's cache, some 48 bytes each.
+/// Decisions in one generation of a core's cache, about 48 bytes each.
 pub const POLICY_ANSWERS_MAX: usize = 8_192;
 
-/// How long the policy service is not asked after it could not be reached, milliseconds. Requests
-/// get the configured answer at once meanwhile.
+/// Backoff after the policy service was unreachable, milliseconds. Meanwhile requests immediately
+/// get the configured fallback decision.
 pub const POLICY_REST_MS: u64 = 1_000;
 
-/// How long a connection to it stays open without a question, milliseconds.
+/// Idle timeout of the connection to the policy service, milliseconds.
 pub const POLICY_IDLE_MS: u64 = 60_000;
 
 const _: () = assert!(PROVIDER_ROLES_BYTES_MAX * 4 / 3 < PROVIDER_TOKEN_BYTES_MAX);

@@ -1,11 +1,11 @@
 //! Users of an OpenID provider (`auth.md` 17).
 //!
-//! Programs send tokens that the provider has issued to them, wherever a token of this server is
-//! taken. Each core verifies these with the provider's published keys. People log in to the console
-//! with the authorization code flow and PKCE; they then get a token of this server.
+//! Programs can send the provider's tokens wherever a token of this server is accepted. Each core
+//! verifies them with the provider's published keys. Console users log in with the authorization
+//! code flow and PKCE, and then get a token of this server.
 //!
-//! One thread talks to the provider (`client`). What it has learned is in [`Oidc`],
-//! which all cores read.
+//! One thread talks to the provider (`client`). It stores the fetched metadata in [`Oidc`], which
+//! all cores read.
 
 pub mod attempt;
 mod claims;
@@ -30,54 +30,55 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Prefix of these users' names, so that none of them can pass as a user of this server.
+/// Prefix of these users' names, so that none of them can impersonate a local user.
 pub const PREFIX: &str = "OIDC_";
 
-/// The settings.
+/// The OpenID Connect settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rules {
-    /// The provider's address, without a slash at the end.
+    /// The issuer URL, without a trailing slash.
     pub issuer: String,
     pub client_id: String,
     /// Empty for a client without a secret.
     pub client_secret: Password,
-    /// What the console's login asks for.
+    /// The scopes that the console's login requests.
     pub scope: String,
-    /// Where the provider sends browsers after a login. Empty: the console has no such login.
+    /// Where the provider redirects browsers after a login. Empty disables single sign-on in the
+    /// console.
     pub redirect_uri: String,
-    /// Whom tokens of programs must be for: one of these.
+    /// The accepted audiences of tokens that programs send.
     pub audiences: Vec<String>,
-    /// Only asymmetric ones.
+    /// The accepted signature algorithms; only asymmetric ones.
     pub algorithms: Vec<Algorithm>,
     pub name_claim: String,
-    /// Empty: the usual ones.
+    /// The claim with the roles. If empty, the common claims are read.
     pub roles_claim: String,
-    /// The role that makes administrators; empty for none.
+    /// The role that is mapped to administrator; empty for none.
     pub admin_role: String,
-    /// How far the provider's clock and ours may differ, seconds.
+    /// Allowed clock skew, seconds.
     pub skew_s: u64,
     /// How long keys are used before they are fetched again, seconds.
     pub keys_ttl_s: u64,
-    /// Whether users of this server may log in as well.
+    /// Whether local users may log in as well.
     pub local_users: bool,
     /// `None` if the issuer uses plain HTTP.
     pub trust: Option<Trust>,
 }
 
-/// The provider, as all cores know it.
+/// The provider's settings and metadata, shared by all cores.
 #[derive(Debug)]
 pub struct Oidc {
     pub rules: Rules,
     published: ArcSwapOption<Published>,
-    /// When an unknown key may lead to another question to the provider, `tick_ms`.
+    /// The earliest time at which an unknown key may trigger another fetch, `tick_ms`.
     next_question_ms: AtomicU64,
 }
 
-/// Why a token does not count.
+/// Why a token was not accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Unverified {
     Denied(Denial),
-    /// It names a key that is not known: the provider must be asked.
+    /// It names an unknown key: the provider's keys must be fetched again.
     UnknownKey,
 }
 
@@ -88,7 +89,7 @@ impl Oidc {
         Self { rules, published: ArcSwapOption::empty(), next_question_ms }
     }
 
-    /// What the provider has published; `None` until it has answered once.
+    /// The provider's metadata; `None` until the first successful fetch.
     pub fn published(&self) -> Option<Arc<Published>> {
         self.published.load_full()
     }
@@ -96,7 +97,7 @@ impl Oidc {
     /// Verifies a token that a program sent. Takes some 50 µs for RS256 and 100 µs for ES256.
     ///
     /// # Errors
-    /// Why it does not count.
+    /// The token is invalid, or its key is unknown.
     pub fn verify(&self, token: &str, now: Now) -> Result<Claims, Unverified> {
         let published = self.published.load();
         let Some(published) = published.as_ref() else {
@@ -110,8 +111,7 @@ impl Oidc {
         }
     }
 
-    /// The provider is asked for unknown keys once in a while only: anybody can invent names of
-    /// keys.
+    /// Rate-limits fetches for unknown keys, because any client can invent key IDs.
     fn unless_asked(&self, now: Now, denial: Denial) -> Unverified {
         match now.tick_ms < self.next_question_ms.load(Ordering::Relaxed) {
             true => Unverified::Denied(denial),
@@ -124,7 +124,7 @@ impl Oidc {
     }
 }
 
-/// A text as part of an address or a form.
+/// Percent-encodes a string for a URL or a form.
 pub fn encoded(text: &str) -> impl fmt::Display {
     const ESCAPED: &AsciiSet =
         &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');

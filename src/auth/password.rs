@@ -55,7 +55,7 @@ pub fn check(password: &str) -> Result<(), PasswordError> {
     Ok(())
 }
 
-/// Hashes a password: `$2a$10$…`. `None` if [`check`] refuses it.
+/// Hashes a password: `$2a$10$…`. `None` if [`check`] rejects it.
 pub fn hash(password: &str) -> Option<String> {
     check(password).ok()?;
     let parts = bcrypt::hash_with_result(password, BCRYPT_COST).ok()?;

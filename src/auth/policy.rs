@@ -35,7 +35,7 @@ pub struct Policy {
     pub directory: Option<LdapConfig>,
     /// The identity provider, if users come from there.
     pub oidc: Option<Arc<Oidc>>,
-    /// The policy service that is asked as well.
+    /// The external policy service, if one is configured.
     pub ext_authz: Option<Arc<ext_authz::Rules>>,
     /// The key from the settings; without one the replicated key is used.
     pub keys: Arc<Keys>,
@@ -64,7 +64,7 @@ impl Policy {
         self.clients || self.admin || self.console
     }
 
-    /// Whether users of this server may log in, besides those of an identity provider.
+    /// Whether local users may log in, besides those of an identity provider.
     pub fn has_local_users(&self) -> bool {
         self.oidc.as_ref().is_none_or(|oidc| oidc.rules.local_users)
     }

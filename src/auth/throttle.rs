@@ -15,7 +15,7 @@ struct Failures {
     over_ms: Box<[AtomicU64]>,
     /// How long one failure counts.
     each_ms: u64,
-    /// Number of failures before attempts are refused.
+    /// Number of failures before attempts are rejected.
     allowed: u64,
 }
 

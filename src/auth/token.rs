@@ -101,7 +101,7 @@ impl Claims {
         Self { user, expires_s: u64::MAX }
     }
 
-    /// Whether an identity provider vouches for the user.
+    /// Whether the user comes from an identity provider.
     pub fn is_of_provider(&self) -> bool {
         self.user.name.starts_with(oidc::PREFIX)
     }
@@ -111,7 +111,7 @@ impl Claims {
 struct Payload<'a> {
     sub: &'a str,
     exp: u64,
-    /// Of a user whom an identity provider vouches for.
+    /// The roles of an identity provider's user.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     nacre_roles: &'a [Box<str>],
     /// The fingerprint of the user's credential, as 16 hexadecimal digits.
@@ -230,7 +230,7 @@ impl Signer {
     }
 
     /// Accepts headers with more fields, as other issuers write `typ`. The algorithm must be that
-    /// of the key, whatever the header says.
+    /// of the key.
     fn check_header(&self, header: &str) -> Result<(), Denial> {
         if header == self.header() {
             return Ok(());

@@ -10,7 +10,7 @@ use std::rc::Rc;
 
 type Generation = HashMap<Box<str>, Rc<Known>, TailState>;
 
-/// A verified token: its user, and the rights of that user.
+/// A verified token: its user, and that user's permissions.
 #[derive(Debug)]
 pub struct Known {
     pub claims: Rc<Claims>,
@@ -33,7 +33,8 @@ impl Known {
         self.valid_in.get() != epoch
     }
 
-    /// Decides by the given table. Cached rights are computed again if the table has changed.
+    /// Checks a permission against the given table. Cached permissions are recomputed if the table
+    /// has changed.
     ///
     /// # Errors
     /// [`Denial::Forbidden`].
@@ -210,7 +211,7 @@ mod tests {
             let keys = TailState::default();
             let low = |number: u32| keys.hash_one(format!("{number:040}").as_str()) % 1_024;
             let places: std::collections::HashSet<u64> = (0..1_024).map(low).collect();
-            // 1,024 random values fill 647 of 1,024 places on average, and rarely less than 610.
+            // 1,024 random values fill 647 of 1,024 buckets on average, and rarely less than 610.
             assert!(places.len() > 580, "{} places with {keys:?}", places.len());
         }
         let (one, two) = (TailState::default(), TailState::default());

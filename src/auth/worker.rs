@@ -60,7 +60,7 @@ pub enum Done {
     /// Not a local user's password, but correct for an LDAP user.
     OfDirectory,
     Wrong,
-    /// The LDAP directory would have to decide, and did not answer.
+    /// The password needs an LDAP check, and the directory is unreachable.
     Unreachable,
     /// Not compared: too many failures of this user before.
     Throttled,
@@ -68,9 +68,9 @@ pub enum Done {
     AddressThrottled,
     /// `None`: the password is not valid, see [`password::check`].
     Hashed(Option<String>),
-    /// The identity provider's keys are as recent as they can be.
+    /// The identity provider's keys have been refreshed, if possible.
     Learnt,
-    /// The user whom the identity provider vouches for.
+    /// The user whom the identity provider has authenticated.
     Exchanged(Result<Claims, Denial>),
 }
 
@@ -91,7 +91,8 @@ struct Results {
 
 impl Results {
     fn send(&self, ticket: u64, done: Done) {
-        // Sending fails only if the core has ended: there is room for all unfinished jobs.
+        // Sending fails only if the core has ended: the channel has capacity for all unfinished
+        // jobs.
         if self.sender.try_send((ticket, done)).is_ok() {
             self.finished.fetch_add(1, Ordering::Release);
             self.core_waker.wake_if_asleep();
@@ -106,7 +107,7 @@ pub struct Counter {
     provider: Option<SyncSender<Job>>,
 }
 
-/// A worker's queue. The worker ends when every [`Counter`] is dropped.
+/// A worker's queue. The worker ends when every [`JobSender`] is dropped.
 #[derive(Debug)]
 pub struct Inbox(Receiver<Job>);
 
@@ -138,8 +139,8 @@ impl Inbox {
     }
 }
 
-/// The main loop of the password thread. Calls `meanwhile` after each job, and at least once per
-/// `every`, for other blocking work that must not run on a core.
+/// The main loop of the password thread. Calls `housekeeping` after each job, and at least once per
+/// `interval`, for other blocking work that must not run on a core.
 pub fn run(
     inbox: Inbox,
     throttle: &Arc<Throttle>,
@@ -248,7 +249,7 @@ fn check_in_directory(
 }
 
 impl Attempt {
-    /// Counts a failure. A wrong local password is one even while the directory is unreachable:
+    /// Records a failure. A wrong local password counts even while the directory is unreachable:
     /// otherwise an outage would allow unlimited guessing.
     fn finish(&self, done: Done, throttle: &Throttle) -> Done {
         if done == Done::Wrong || done == Done::Unreachable && self.hash.is_some() {

@@ -1,5 +1,5 @@
-//! Ends what outlives its authentication: tokens without a credential claim, streams and long
-//! polls.
+//! Revocation of tokens without a credential claim, and of streams and long polls that outlive
+//! their authentication.
 
 use super::Authenticator;
 use crate::baselines::{Baselines, UnboundTokens};
@@ -93,7 +93,7 @@ impl Authenticator {
 pub struct IdentitiesChanged<'a> {
     authenticator: &'a Authenticator,
     epoch: u64,
-    /// Of its waker.
+    /// The slab index of its waker.
     index: Option<u32>,
 }
 

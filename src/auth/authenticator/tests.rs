@@ -90,8 +90,8 @@ fn who_comes_while_the_node_starts_is_told_to_come_again() {
     }
 }
 
-/// Every request type, without credentials and as users with: rights in another namespace, read
-/// only, read and write, all rights.
+/// Every request type, without credentials and as users with: permissions in another namespace,
+/// read only, read and write, all permissions.
 #[test]
 fn the_matrix_of_requests() {
     let mut town = town();
@@ -231,7 +231,7 @@ fn rights_go_with_the_change_that_takes_them() {
     assert_eq!(town.query(&token), Err(Undecided::Denied(Denial::Revoked)));
 }
 
-/// The rights of a token are cached: each kind of change must invalidate them.
+/// The permissions of a token are cached: each kind of change must invalidate them.
 #[test]
 fn a_known_token_follows_every_change_of_rights() {
     let mut town = town();
@@ -295,7 +295,7 @@ fn an_open_door_looks_at_nothing() {
     assert_eq!(open.judge(headers, &mut request, NOW, None), Ok(None));
 }
 
-/// Before the policy service has answered nothing goes on; then each config counts by itself.
+/// The request waits for the policy service; then each config is decided separately.
 #[test]
 fn a_policy_service_is_asked_about_its_namespaces() {
     let town = town();

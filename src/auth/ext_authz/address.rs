@@ -82,7 +82,7 @@ impl fmt::Display for Address {
 pub(super) fn unix(path: &PathBuf) -> io::Result<Pollable<UnixStream>> {
     let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
     let socket = socket_with(AddressFamily::UNIX, SocketType::STREAM, flags, None)?;
-    // It succeeds or fails at once: also if too many others wait for the service.
+    // It succeeds or fails immediately, even if the service's backlog is full.
     connect(&socket, &SocketAddrUnix::new(path)?)?;
     Pollable::new(UnixStream::from(socket))
 }

@@ -1,7 +1,7 @@
-//! Answers of the policy service that are used again.
+//! A cache of the policy service's decisions.
 //!
-//! A client asks the same every few seconds: heartbeats, long polls, and each config that it
-//! listens to and then reads.
+//! A client repeats the same request every few seconds: heartbeats, long polls, and each config
+//! that it listens to and then reads.
 
 use crate::limits::POLICY_ANSWERS_MAX;
 use std::collections::HashMap;
@@ -25,13 +25,13 @@ impl Default for Answers {
 }
 
 impl Answers {
-    /// 128 bits under two random keys: nobody can construct a question with another's answer.
+    /// A 128-bit hash with two random keys, so that a client cannot construct a collision.
     fn digest(&self, question: &[u8]) -> u128 {
         let [high, low] = self.hashers.each_ref().map(|hasher| hasher.hash_one(question));
         u128::from(high) << 64 | u128::from(low)
     }
 
-    /// The answer to the same question, if it still counts.
+    /// The cached decision for a request, unless it has expired.
     pub fn get(&self, question: &[u8], now: Instant) -> Option<bool> {
         if self.young.is_empty() {
             return None;

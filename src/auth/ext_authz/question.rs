@@ -1,4 +1,4 @@
-//! What the policy service is told about a request.
+//! The authorization check that is sent to the policy service.
 
 use nacre_proto::services::authorization::{
     Address, AttributeContext, CheckRequest, HttpRequest, Peer, Request, SocketAddress,
@@ -12,7 +12,7 @@ use std::rc::Rc;
 /// Stands for all groups, names or types.
 const ALL: &str = "*";
 
-/// What is escaped in a path: a name with a slash must not look like two.
+/// Characters escaped in a path: a name with a slash must not look like two segments.
 const ESCAPED: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b'*').remove(b':');
 
@@ -23,16 +23,16 @@ pub enum Via {
     Http,
 }
 
-/// Who asks, as several questions share it.
+/// The caller; shared by several checks.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Asker {
-    /// Empty while clients need no login.
+    /// Empty if client authentication is off.
     pub name: Box<str>,
     /// Separated by commas.
     pub roles: Box<str>,
 }
 
-/// Whether somebody may do something.
+/// An authorization check: a principal, an action and a resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Question {
     who: Rc<Asker>,
@@ -44,7 +44,7 @@ pub struct Question {
 }
 
 impl Question {
-    /// `None` for what is in no namespace.
+    /// `None` for a resource that is not in a namespace.
     pub fn new(who: &Rc<Asker>, action: Action, resource: &Resource<'_>) -> Option<Self> {
         let Resource::Item { namespace, group, kind, name } = *resource else { return None };
         let kind = match kind {
@@ -61,13 +61,13 @@ impl Question {
         Some(Self { who: who.clone(), action, kind, namespace, group, name })
     }
 
-    /// About everything in a namespace.
+    /// A check for everything in a namespace.
     pub fn whole(who: &Rc<Asker>, action: Action, namespace: &str) -> Self {
         let (group, name) = (ALL.into(), ALL.into());
         Self { who: who.clone(), action, kind: ALL, namespace: namespace.into(), group, name }
     }
 
-    /// The question as `ext_authz` has it. What no HTTP request has is in `context_extensions`.
+    /// The `ext_authz` request. Attributes without an HTTP equivalent are in `context_extensions`.
     pub(super) fn message(&self, from: IpAddr, via: Via) -> CheckRequest {
         let Self { who, action, kind, namespace, group, name } = self;
         let (action, method) = match action {

@@ -12,7 +12,7 @@ pub const REFERRAL: u32 = 10;
 pub enum DirectoryError {
     /// The server is unavailable: logins skip it for a while.
     Down(io::Error),
-    /// The response was immediate but undecided; other users may get a result.
+    /// The response was immediate but inconclusive; other users may get a result.
     Unclear(io::Error),
 }
 
@@ -80,7 +80,7 @@ pub fn is_found(code: u32) -> Result<bool, DirectoryError> {
 mod tests {
     use super::*;
 
-    /// The result of a code: `+` yes, `-` no, `?` unclear, `!` down.
+    /// The result of a code: `+` yes, `-` no, `?` inconclusive, `!` down.
     fn taken(outcome: Result<bool, DirectoryError>) -> char {
         match outcome {
             Ok(true) => '+',

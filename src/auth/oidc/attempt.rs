@@ -1,8 +1,8 @@
 //! One login of a browser at the provider.
 //!
-//! The browser keeps a random text in a cookie that scripts cannot read. `state`, `nonce` and the
-//! secret of PKCE (RFC 7636) are hashes of it, so nothing is stored here, and any node of a cluster
-//! can finish what another has begun. Who lacks the cookie can use neither the code nor the answer.
+//! The browser keeps a random value in an HttpOnly cookie. `state`, `nonce` and the PKCE verifier
+//! (RFC 7636) are hashes of it, so the server stores nothing, and any node can finish a login that
+//! another has begun. Without the cookie, neither the code nor the callback can be used.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -25,7 +25,7 @@ impl Attempt {
         Self(rand::random())
     }
 
-    /// Reads the text in the browser's cookie.
+    /// Parses the cookie's value.
     pub fn of_cookie(text: &str) -> Option<Self> {
         let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
         bytes.try_into().ok().map(Self)
@@ -35,12 +35,12 @@ impl Attempt {
         URL_SAFE_NO_PAD.encode(self.0)
     }
 
-    /// Returned by the provider: the answer belongs to this browser.
+    /// Echoed by the provider; binds the callback to this browser.
     pub fn state(&self) -> String {
         self.derived(b"state")
     }
 
-    /// In the provider's token: it was made for this login.
+    /// Included in the ID token; binds it to this login.
     pub fn nonce(&self) -> String {
         self.derived(b"nonce")
     }
@@ -50,7 +50,7 @@ impl Attempt {
         self.derived(b"verifier")
     }
 
-    /// What the provider is shown of the verifier.
+    /// The PKCE challenge: the hash of the verifier.
     pub fn challenge(&self) -> String {
         URL_SAFE_NO_PAD.encode(Sha256::digest(self.verifier()))
     }

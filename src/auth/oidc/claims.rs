@@ -1,4 +1,4 @@
-//! From the payload of a token to a user with roles.
+//! Maps the payload of a token to a user with roles.
 
 use super::published::Payload;
 use super::{PREFIX, Rules};
@@ -8,7 +8,7 @@ use nacre_shards::auth::identities::ROLE_ADMIN;
 use nacre_shards::auth::{Denial, Subject};
 use serde_json::Value;
 
-/// Claims that have the name if the configured one is absent. Only `sub` is always there.
+/// Fallback claims for the user name. Only `sub` is always present.
 const NAMES: [&str; 3] = ["preferred_username", "email", "sub"];
 
 /// The user of a verified token.
@@ -35,13 +35,13 @@ pub fn of(payload: &Payload, rules: &Rules) -> Result<Claims, Denial> {
     Ok(Claims { user, expires_s: expires_s.saturating_add(rules.skew_s) })
 }
 
-/// Whether a payload says anything about roles.
+/// Whether a payload has any role claim.
 pub fn has_roles(payload: &Payload, rules: &Rules) -> bool {
     !lists(payload, rules).is_empty()
 }
 
-/// Adds the claims of another source about the same user. Arrays and objects are united, so that
-/// the roles and groups of both count; other claims keep their first value.
+/// Adds the claims of another source about the same user. Arrays and objects are merged, so that
+/// the roles and groups of both apply; other claims keep their first value.
 pub fn merge(payload: &mut Payload, more: Payload) {
     if more.get("sub").is_some_and(|sub| payload.get("sub") == Some(sub)) {
         unite(payload, more);
@@ -69,7 +69,8 @@ fn lists<'a>(payload: &'a Payload, rules: &Rules) -> Vec<&'a Value> {
         let usual = [payload.get("roles"), payload.get("groups"), of_keycloak(), of_client()];
         return usual.into_iter().flatten().collect();
     }
-    // Names that are addresses have dots themselves; others are paths, as `realm_access.roles`.
+    // Claim names that are URLs contain dots themselves; others are paths, such as
+    // `realm_access.roles`.
     let nested = || {
         let mut parts = named.strip_prefix("$.").unwrap_or(named).split('.');
         let first = payload.get(parts.next()?)?;
@@ -91,7 +92,7 @@ fn roles(payload: &Payload, rules: &Rules) -> Box<[Box<str>]> {
         }
     }
     let is_admin = roles.iter().any(|role| **role == *rules.admin_role && !role.is_empty());
-    // Only the configured role makes administrators, whatever others are called.
+    // Only the configured role grants administrator status, whatever the other roles are called.
     roles.retain(|role| **role != *ROLE_ADMIN && !role.is_empty());
     if is_admin {
         roles.push(ROLE_ADMIN.into());

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// What a browser has brought back from the provider.
+/// An authorization code from the browser, with its PKCE verifier and nonce.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Exchange {
     pub code: String,
@@ -36,14 +36,14 @@ impl fmt::Debug for Exchange {
 
 pub struct Client {
     oidc: Arc<Oidc>,
-    /// Told when tokens that were verified may no longer count.
+    /// Invalidated when verified tokens may no longer be valid.
     tokens: Arc<Keys>,
     agent: Agent,
     clock: Clock,
-    /// The keys as they were fetched last.
+    /// The last fetched key set.
     set: Value,
     next_look_ms: u64,
-    /// What went wrong last, so that a long outage is logged once.
+    /// The last error, so that a long outage is logged once.
     last_error: Option<ProviderError>,
 }
 
@@ -64,7 +64,7 @@ impl Client {
         Self { oidc, tokens, agent, clock, set: Value::Null, next_look_ms: 0, last_error: None }
     }
 
-    /// Fetches the keys again when they are old, and a while after a failure.
+    /// Fetches the keys again when their TTL or the backoff after a failure has passed.
     pub fn keep_fresh(&mut self) {
         if self.clock.tick().now.tick_ms >= self.next_look_ms {
             self.learn();
@@ -83,7 +83,8 @@ impl Client {
         }
     }
 
-    /// Fetches the provider's description and keys. Keys that are in use stay if that fails.
+    /// Fetches the provider's discovery document and keys. The current keys stay in use if that
+    /// fails.
     fn learn(&mut self) -> bool {
         let outcome = isolate("oidc", || self.read()).unwrap_or_else(|it| Err(it.into()));
         let now_ms = self.clock.tick().now.tick_ms;
@@ -125,16 +126,16 @@ impl Client {
         })?;
         if self.set != set {
             self.set = set;
-            // A key that was taken back must not go on in the caches of verified tokens.
+            // Tokens signed with a revoked key must not stay in the token caches.
             self.tokens.outdate();
         }
         Ok(published)
     }
 
-    /// Exchanges the code of a login for its user.
+    /// Exchanges an authorization code for the user's claims.
     ///
     /// # Errors
-    /// The provider does not answer, or it does not vouch for a user.
+    /// The provider is unreachable, or rejects the login.
     pub fn exchange(&mut self, brought: &Exchange) -> Result<Claims, Denial> {
         isolate("oidc", || self.redeem(brought)).unwrap_or(Err(Denial::NoProvider))
     }

@@ -1,4 +1,4 @@
-//! Verifies signatures of tokens with `ring`, which TLS has brought anyway.
+//! Verifies token signatures with `ring`, which TLS already depends on.
 
 use jsonwebtoken::crypto::{CryptoProvider, JwkUtils, JwtSigner, JwtVerifier};
 use jsonwebtoken::errors::{ErrorKind, Result};
@@ -12,12 +12,12 @@ static PROVIDER: CryptoProvider = CryptoProvider {
     jwk_utils: JwkUtils::new_unimplemented(),
 };
 
-/// Makes the library use this file. Repeated calls have no effect.
+/// Installs this provider in `jsonwebtoken`. Repeated calls have no effect.
 pub fn install() {
     let _ = PROVIDER.install_default();
 }
 
-/// Nothing is signed for others.
+/// Signing is not supported.
 fn signer(_: &Algorithm, _: &EncodingKey) -> Result<Box<dyn JwtSigner>> {
     Err(ErrorKind::InvalidAlgorithm.into())
 }
@@ -44,7 +44,7 @@ fn verifier(algorithm: &Algorithm, key: &DecodingKey) -> Result<Box<dyn JwtVerif
         Algorithm::ES256 => Kind::Curve(&of::ECDSA_P256_SHA256_FIXED),
         Algorithm::ES384 => Kind::Curve(&of::ECDSA_P384_SHA384_FIXED),
         Algorithm::EdDSA => Kind::Curve(&of::ED25519),
-        // With a shared secret, whoever can verify could also sign.
+        // With a shared secret, any verifier could also sign.
         Algorithm::HS256 | Algorithm::HS384 | Algorithm::HS512 => {
             return Err(ErrorKind::InvalidAlgorithm.into());
         }

@@ -11,7 +11,7 @@ use std::str::FromStr;
 #[derive(Debug)]
 pub struct Key {
     id: Option<String>,
-    /// What it may be used with, if the provider says it.
+    /// The only allowed algorithm, if the provider specifies one.
     algorithm: Option<Algorithm>,
     /// `None` for RSA.
     curve: Option<EllipticCurve>,
@@ -19,7 +19,7 @@ pub struct Key {
 }
 
 impl Key {
-    /// Whether a token with this header may be signed with it.
+    /// Whether this key matches a token's key ID and algorithm.
     pub fn fits(&self, id: Option<&str>, algorithm: Algorithm) -> bool {
         let is_of_curve = match algorithm {
             Algorithm::ES256 => self.curve == Some(EllipticCurve::P256),
@@ -34,8 +34,8 @@ impl Key {
     }
 }
 
-/// The usable keys of a set. Keys of unknown types and keys for encryption are left out, as
-/// RFC 7517, 5 has it; so are shared secrets, which nobody should publish.
+/// The usable keys of a set. Keys of unknown types and encryption keys are skipped (RFC 7517, 5),
+/// as are shared secrets, which should never be published.
 ///
 /// # Errors
 /// It is not a set of keys.

@@ -1,4 +1,4 @@
-//! What a provider publishes about itself (OpenID Connect Discovery 1.0), and tokens judged by it.
+//! A provider's metadata (OpenID Connect Discovery 1.0), and token verification against it.
 
 use super::keys::{self, Key};
 use super::{ProviderError, Rules, Unverified};
@@ -24,24 +24,24 @@ struct Header {
     crit: bool,
 }
 
-/// Addresses and keys of the provider.
+/// The provider's endpoints and keys.
 #[derive(Debug)]
 pub struct Published {
-    /// As tokens must name it.
+    /// The exact `iss` value of its tokens.
     issuer: String,
     /// Where browsers are sent to log in.
     pub authorization: String,
     /// Where a code is exchanged for tokens.
     pub token: String,
-    /// Where more can be asked about a user.
+    /// The UserInfo endpoint.
     pub userinfo: Option<String>,
-    /// Whether the client's secret is sent in the body of that exchange.
+    /// Whether the client secret is sent in the body of the token request.
     pub is_secret_in_body: bool,
     keys: Vec<Key>,
 }
 
 impl Published {
-    /// Reads the provider's description. `fetch` gets the keys, from the address it is given.
+    /// Parses the discovery document. `fetch` gets the key set from a URL.
     ///
     /// # Errors
     /// What is wrong with it.
@@ -52,7 +52,7 @@ impl Published {
     ) -> Result<Self, ProviderError> {
         let text = |name: &str| about.get(name).and_then(Value::as_str);
         let issuer = text("issuer").unwrap_or_default();
-        // Some write the slash at its end in one place only.
+        // Some providers are inconsistent about the trailing slash.
         if issuer.trim_end_matches('/') != rules.issuer {
             return Err(ProviderError::Issuer {
                 found: issuer.to_owned(),
@@ -86,7 +86,7 @@ impl Published {
     /// Verifies a token's signature, issuer, audience and times, and returns its payload.
     ///
     /// # Errors
-    /// Why it does not count. The reason is logged for debugging, without the token.
+    /// The token is invalid. The reason is logged for debugging, without the token.
     pub fn open(
         &self,
         token: &str,
@@ -112,7 +112,7 @@ impl Published {
     /// Verifies signature and issuer, and the audience if there are `audiences`.
     ///
     /// # Errors
-    /// Why the token does not count.
+    /// The token is invalid, or its key is unknown.
     pub fn signed(
         &self,
         token: &str,
@@ -175,7 +175,7 @@ fn refused(reason: &str) -> Unverified {
     Unverified::Denied(Denial::Invalid)
 }
 
-/// Whether an address is reached over TLS if the provider itself is.
+/// Whether a URL uses TLS if the issuer does.
 fn is_as_safe(address: &str, issuer: &str) -> bool {
     address.starts_with("https://")
         || address.starts_with("http://") && issuer.starts_with("http://")

@@ -82,7 +82,7 @@ fn unsigned(header: &Value, payload: &Value) -> String {
     format!("{}.{}", part(header), part(payload))
 }
 
-/// A payload that is good, with some members replaced; `null` removes one.
+/// A valid payload with some members replaced; `null` removes one.
 fn payload(changes: &Value) -> Value {
     let mut payload = json!({
         "iss": ISSUER, "aud": "nacre", "sub": "4711", "preferred_username": "ann",
@@ -164,7 +164,7 @@ fn who_may_sign() {
     }
 }
 
-/// Anybody can invent names of keys.
+/// Any client can invent key IDs.
 #[test]
 fn an_unknown_key_is_asked_for_once_in_a_while() {
     let town = Town::new(rules());
