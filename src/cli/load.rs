@@ -31,7 +31,8 @@ pub fn settings(
     Ok(read(command, environment)?.1)
 }
 
-/// The same for a node that is to start: its members may be listed by an address server.
+/// Like [`settings()`], for a node that is starting: also fetches the members from an address
+/// server.
 ///
 /// # Errors
 /// As [`settings()`]; or there is no list.
@@ -97,7 +98,8 @@ fn read(
     };
     let mut settings = Settings::read(&sources).map_err(refused)?;
     if let Some(failure) = unread {
-        // Somebody may be writing the file, which does not count if the settings list the members.
+        // The file may be in the middle of a write; it is not needed if the settings list the
+        // members.
         if settings.cluster.is_none() {
             return Err(failure);
         }

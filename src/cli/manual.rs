@@ -48,8 +48,8 @@ fn write_pages(command: &clap::Command, directory: &Path) -> io::Result<()> {
     file.flush()
 }
 
-/// The end of the long help with its own line ends. A line with a colon at its end, after an empty
-/// one, is a heading.
+/// Formats the trailing part of the long help, keeping its line breaks. A line that ends with a
+/// colon and follows an empty line is a heading.
 fn sections(help: &str) -> Roff {
     let mut page = Roff::new();
     let mut is_first = true;

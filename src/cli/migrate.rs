@@ -23,13 +23,13 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// The new server, unless another is named.
+/// The default address of the new server.
 const HERE: &str = "http://127.0.0.1:8848";
 
 /// Bytes of an exported file, which is read as a whole.
 const FILE_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
-/// Time for a request of an import. A deep page of a large table takes a database long.
+/// Timeout of an import's requests. A deep page of a large table is slow in a database.
 const IMPORT_WITHIN: Duration = Duration::from_secs(60);
 
 /// The default of `--max-deletions`.
@@ -193,7 +193,7 @@ type Environment = [(String, String)];
 /// Runs a tool. `data` is the data directory of a node on this machine, if there is one.
 ///
 /// # Errors
-/// A server cannot be asked, or a file cannot be read.
+/// A server is unreachable, or a file cannot be read.
 pub fn run(
     moving: &Migration,
     data: &Path,
@@ -237,7 +237,7 @@ fn import(
     let from = source.server().map_or("file", |side| side.http.base());
     let bases = [from, target.http.base()];
     let state = match command.servers.state(bases, data, environment, choices.dry_run) {
-        // A read-only container has no place for it, and the plan says what that costs.
+        // A read-only container cannot store the state; the plan reports the consequences.
         Err(_) if command.servers.state.is_none() => None,
         state => Some(state?),
     };
@@ -262,7 +262,8 @@ fn import(
         let text = "nothing was written: this was a dry run\n";
         return Ok((text.to_owned(), u8::from(plan.has_failures())));
     }
-    // From here on SIGINT and SIGTERM wait until no former version of a config is current.
+    // From here on, SIGINT and SIGTERM are deferred while an old version of a config is the current
+    // one.
     let (signals, stopped) = (Signals::take()?, AtomicBool::new(false));
     let is_stopped = &|| {
         stopped.fetch_or(signals.is_pending(), Ordering::Relaxed);

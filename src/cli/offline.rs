@@ -1,4 +1,4 @@
-//! Runs the command-line tools. Tools for a node ask the one that runs on the data directory. If
+//! Runs the command-line tools. Node commands query the node that runs on the data directory. If
 //! none does, they read its files while holding the directory's lock.
 
 use crate::cli::command::{
@@ -32,13 +32,13 @@ use std::time::Duration;
 /// The output of a tool and its exit code.
 type Said = Result<(String, u8), Refusal>;
 
-/// Exit code if everything is fine.
+/// The exit code for success.
 const FINE: u8 = verify::FINE;
 
 /// Runs one tool and prints its output.
 ///
 /// # Errors
-/// The node refused the request, or neither node nor files could be read.
+/// The node rejected the request, or neither the node nor its files could be read.
 pub fn run(
     instead: &Tool,
     command: &Command,
@@ -102,7 +102,7 @@ fn words(values: &[String]) -> Vec<String> {
     values.iter().flat_map(|value| list::words_or_all(value)).map(str::to_owned).collect()
 }
 
-/// Makes certificates, and writes them to a new directory.
+/// Generates certificates, and writes them to a new directory.
 fn certificates(directory: &Path, names: &[String]) -> Said {
     let name = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     let own = ["localhost", "127.0.0.1", "::1", name.trim()].map(str::to_owned);
@@ -259,7 +259,7 @@ fn locked(path: &Path) -> Result<LockedDirectory, Refusal> {
     LockedDirectory::open(path).map_err(|unusable| Refusal::unseen(unusable.0))
 }
 
-/// Sends a request to the node that runs on the directory. If there is none, answers it from the
+/// Sends a request to the node that runs on the directory. If there is none, serves it from the
 /// files.
 fn ask(path: &Path, request: &Request, sink: &mut dyn Sink) -> Result<Value, Refusal> {
     let cannot = |error: std::io::Error| {
@@ -407,7 +407,8 @@ fn restored(backup: &Path, path: &Path, options: restore::Options<'_>) -> Said {
     Ok((restore::restore(backup, (&manifest, key), data.path(), options)?, FINE))
 }
 
-/// A file can be so damaged that reading it panics. The check reports that as a finding.
+/// Reading a corrupt file can panic. The check reports that as a finding, so the panic message is
+/// suppressed.
 fn say_what_panics() {
     let before = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {

@@ -27,7 +27,7 @@ pub fn password() -> io::Result<String> {
     Ok(first)
 }
 
-/// Reads a password that exists, so it is typed once. `whose` says which one.
+/// Reads an existing password, so it is typed only once. `account` is shown in the prompt.
 ///
 /// # Errors
 /// There is no input.
