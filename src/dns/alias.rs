@@ -70,7 +70,7 @@ impl Dns {
         self.end(&mut answer, Code::NoError)
     }
 
-    /// What a target means in this zone. A service that is not served means nothing.
+    /// Resolves a target within this zone. A service that is not served resolves to nothing.
     fn resolve(&self, target: &Target) -> Meaning {
         let Target::Host(wire) = target else { return Meaning::Nothing };
         let Some(name) = Name::from_wire(wire) else { return Meaning::Nothing };
@@ -87,7 +87,7 @@ impl Dns {
     }
 
     /// Waits until a service and the services that it is an alias for are cached, or for
-    /// [`PATIENCE`].
+    /// [`LOOKUP_TIMEOUT`].
     pub(super) async fn wait_until_cached(&self, label: &Label) {
         let wait = async {
             self.known.found_out(label).await;

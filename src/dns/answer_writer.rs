@@ -1,4 +1,4 @@
-//! Writes answers into a given buffer (RFC 1035 4, 2308, 6891, 8914). Nothing is allocated.
+//! Writes responses into a given buffer (RFC 1035 4, 2308, 6891, 8914). Nothing is allocated.
 
 use super::limits::DATAGRAM_BYTES_MAX;
 use super::message::{Code, Edns, Head, Query};
@@ -14,7 +14,7 @@ const KIND_OPT: u16 = 41;
 const OPTION_ERROR: u16 = 15;
 pub const CLASS_IN: u16 = 1;
 
-/// Types of records.
+/// Record types.
 pub const KIND_A: u16 = 1;
 pub const KIND_NS: u16 = 2;
 pub const KIND_CNAME: u16 = 5;
@@ -23,7 +23,7 @@ pub const KIND_AAAA: u16 = 28;
 pub const KIND_SRV: u16 = 33;
 pub const KIND_ANY: u16 = 255;
 
-/// Why there is no better answer, for people (RFC 8914).
+/// An Extended DNS Error (RFC 8914).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Reason {
     pub code: u16,
@@ -39,7 +39,7 @@ pub const BUSY: Reason = Reason { code: 0, text: "server is overloaded or starti
 pub const NO_UPSTREAM: Reason = Reason { code: 22, text: "no upstream server is reachable" };
 pub const NOT_OURS: Reason = Reason { code: 20, text: "not authoritative for this name" };
 
-/// In which part of an answer a record is.
+/// The section of a response that a record is in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Part {
     Answer = 6,
@@ -47,11 +47,11 @@ pub enum Part {
     Additional = 10,
 }
 
-/// An answer that is being written.
+/// A response that is being written.
 pub struct Answer<'a> {
     out: &'a mut [u8],
     len: usize,
-    /// Where records must end, so that there is room for EDNS.
+    /// Where records must end, to leave space for the OPT record.
     end: usize,
     flags: u16,
     edns: Option<Edns>,
@@ -60,7 +60,8 @@ pub struct Answer<'a> {
 }
 
 impl<'a> Answer<'a> {
-    /// Begins with the question. `bytes_max` is the client's limit, at most the length of `out`.
+    /// Starts a response by copying the question. `bytes_max` is the client's limit, at most the
+    /// length of `out`.
     pub fn to(query: &Query<'_>, out: &'a mut [u8], bytes_max: usize) -> Self {
         let mut answer = Self::bare(query.head, query.edns, &mut out[..bytes_max]);
         answer.out[HEAD_BYTES..][..query.question.len()].copy_from_slice(query.question);
@@ -103,7 +104,7 @@ impl<'a> Answer<'a> {
         self
     }
 
-    /// Whether it has no record that answers the question.
+    /// Whether the answer section is empty.
     pub fn is_empty(&self) -> bool {
         self.out[Part::Answer as usize..][..2] == [0, 0]
     }
@@ -117,8 +118,8 @@ impl<'a> Answer<'a> {
         self.len
     }
 
-    /// Adds a record whose name is at this offset of the answer; `data` writes its data. Returns
-    /// false, and adds nothing, if there is no room.
+    /// Adds a record whose name is at this offset of the response; `data` writes its RDATA. Returns
+    /// false, and adds nothing, if it does not fit.
     pub fn record(
         &mut self,
         part: Part,
@@ -158,7 +159,7 @@ impl<'a> Answer<'a> {
         place.copy_from_slice(&count.to_be_bytes());
     }
 
-    /// Writes what is left, and returns the length.
+    /// Writes the OPT record and the flags, and returns the length.
     pub fn end(&mut self) -> usize {
         if let Some(edns) = self.edns {
             self.count(Part::Additional);
@@ -176,7 +177,7 @@ impl<'a> Answer<'a> {
         self.len
     }
 
-    /// Left out if there is no room.
+    /// Omitted if it does not fit.
     fn write_reason(&mut self, length_at: usize) {
         let Some(Reason { code, text }) = self.reason else { return };
         let bytes = 6 + text.len();
@@ -193,7 +194,7 @@ impl<'a> Answer<'a> {
     }
 }
 
-/// A name that is at this offset already (RFC 1035 4.1.4).
+/// A compression pointer to the name at this offset (RFC 1035 4.1.4).
 pub fn pointer(at: usize) -> [u8; 2] {
     (0xc000 | at as u16).to_be_bytes()
 }

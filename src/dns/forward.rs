@@ -1,4 +1,4 @@
-//! Asks other servers for names outside the zone.
+//! Forwards queries for names outside the zone to upstream servers.
 
 use super::answer_writer::{Answer, NO_UPSTREAM};
 use super::limits::{DATAGRAM_BYTES_MAX, PLAIN_BYTES_MAX};
@@ -10,7 +10,7 @@ use nacre_runtime::process::open_files;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
-/// Asks one upstream server after the other, and returns the length of the answer in `out`.
+/// Tries the upstream servers in order, and returns the length of the response in `out`.
 pub async fn answer(
     dns: &Dns,
     (query, _from, edns_at): (&[u8], IpAddr, Option<usize>),
@@ -18,11 +18,11 @@ pub async fn answer(
     out: &mut [u8],
 ) -> usize {
     let mut asked = query.to_vec();
-    // Nobody else's answer is taken: he would have to guess this and our port.
+    // A random ID and source port prevent response spoofing.
     let id = (dns.random() as u16).to_be_bytes();
     asked[..2].copy_from_slice(&id);
     if let Some(at) = edns_at.filter(|_| over == Over::Udp) {
-        // The answer has to fit ours.
+        // The response must fit in our datagram.
         let bytes = u16::from_be_bytes([query[at], query[at + 1]]).min(DATAGRAM_BYTES_MAX as u16);
         asked[at..at + 2].copy_from_slice(&bytes.to_be_bytes());
     }
@@ -49,13 +49,13 @@ pub async fn answer(
     answer.offers_recursion(true).reason(NO_UPSTREAM).code(Code::Failed).end()
 }
 
-/// Whether this answers what was asked.
+/// Whether this is the response to the request.
 fn is_answer(asked: &[u8], answer: &[u8]) -> bool {
     let Ok(Query { question, .. }) = message::read(asked) else { return false };
     let is_response = answer.get(2).is_some_and(|flags| flags & 0x80 != 0);
     let asked_again = answer.get(12..12 + question.len());
     let is_same = asked_again.is_some_and(|again| again.eq_ignore_ascii_case(question));
-    // A server that does not understand may leave the question out.
+    // A server that cannot parse the query may omit the question.
     let has_none = answer.len() >= 12 && answer[4..6] == [0, 0];
     is_response && answer[..2] == asked[..2] && (is_same || has_none)
 }
@@ -70,13 +70,13 @@ async fn over_udp(to: SocketAddr, asked: &[u8], out: &mut [u8]) -> io::Result<us
         SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
         SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
     };
-    // A port of its own for each query, which the kernel chooses at random.
+    // Each query gets its own port, which the kernel chooses at random.
     let socket = UdpSocket::bind((any, 0))?;
     socket.set_nonblocking(true)?;
     socket.connect(to)?;
     let socket = Pollable::new(socket)?;
     socket.get_ref().send(asked)?;
-    // One byte more, to see whether an answer is too long.
+    // One extra byte, to detect a response that is too long.
     let mut answer = [0; DATAGRAM_BYTES_MAX + 1];
     loop {
         match socket.get_ref().recv(&mut answer) {

@@ -1,7 +1,7 @@
-//! What one core knows of the services that were asked for lately.
+//! One core's cache of recently queried services.
 //!
-//! Each name has a task that looks its service up and then follows it, so that an answer needs no
-//! call and is never old. A name that stands for no service is remembered for a second.
+//! Each name has a task that looks up its service and then watches it, so that a response needs no
+//! shard call and is never stale. A name without a service is cached for a second.
 
 use super::Settings;
 use super::limits::{
@@ -30,31 +30,31 @@ use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-/// What a name stands for now.
+/// The cached result for a name.
 #[derive(Debug)]
 pub enum State {
-    /// The task has not found out yet.
+    /// The lookup is in progress.
     Asked,
     Service(Records),
-    /// No service; `is_above` if there are names below it.
+    /// No service; `has_children` if there are names below it.
     Absent {
         is_above: bool,
     },
-    /// Several services.
+    /// Several services map to this name.
     Several,
-    /// The shard could not tell: the node has just started, or is too busy.
+    /// The shard rejected the lookup: the node has just started, or is too busy.
     Failed,
 }
 
 struct Entry {
     label: Label,
     state: State,
-    /// When a state that is not followed has to be found out again, running time, ms.
+    /// When a result that is not watched expires, in monotonic ms.
     until_ms: u64,
-    /// Number of times that the task looked up the name since it was asked for.
+    /// Number of refreshes since the name was last queried.
     quiet: u8,
     waiting: Vec<Waker>,
-    /// Ends when it is dropped.
+    /// Cancelled on drop.
     _task: Task<()>,
 }
 
@@ -62,11 +62,11 @@ struct Entry {
 struct Names {
     entries: Slab<Entry>,
     by_key: HashMap<Box<[u8]>, u32, RandomState>,
-    /// Where to look next for a name that can be given up.
+    /// The clock hand: where the search for an entry to evict continues.
     hand: u32,
 }
 
-/// The names that one core knows.
+/// One core's cache of names.
 pub struct Known {
     names: RefCell<Names>,
     settings: Arc<Settings>,
@@ -97,8 +97,8 @@ impl Known {
         self.epoch.elapsed_us() / 1_000
     }
 
-    /// Passes what a name stands for to `answer`. A name that is not known is looked up, and is in
-    /// the state [`State::Asked`]; [`State::Failed`] if there is no room for it.
+    /// Calls `read` with the state of a name. An uncached name starts a lookup and is
+    /// [`NameState::Pending`], or [`NameState::Failed`] if the cache is full.
     pub fn look<T>(self: &Rc<Self>, label: &Label, answer: impl FnOnce(&State) -> T) -> T {
         let mut names = self.names.borrow_mut();
         if let Some(at) = names.by_key.get(label.key()).copied() {
@@ -126,7 +126,7 @@ impl Known {
         answer(&State::Asked)
     }
 
-    /// Waits until it is known what a name stands for, at most [`PATIENCE`].
+    /// Waits until the lookup of a name completes, at most [`LOOKUP_TIMEOUT`].
     pub async fn found_out(&self, label: &Label) {
         let is_known = poll_fn(|cx| {
             let mut names = self.names.borrow_mut();
@@ -143,9 +143,9 @@ impl Known {
         within(PATIENCE, is_known).await;
     }
 
-    /// The life of a name.
+    /// The task of a name: looks it up, watches its service, and refreshes it until it is idle.
     async fn keep(&self, at: u32, label: Label) {
-        // The service that was followed last, and its revision.
+        // The last watched service, and its revision.
         let mut last: Option<(ServiceKey, u64)> = None;
         loop {
             let state = match self.find(&label).await {
@@ -172,7 +172,7 @@ impl Known {
             };
             let is_failed = matches!(state, State::Failed);
             if is_failed && last.is_some() {
-                // What was known last is better than nothing.
+                // Keeps serving the last known records.
                 sleep(Duration::from_millis(ABSENT_MS)).await;
                 continue;
             }
@@ -181,7 +181,7 @@ impl Known {
         }
     }
 
-    /// The services that a name stands for.
+    /// The services that a name maps to.
     async fn find(&self, label: &Label) -> Result<Found, ()> {
         let Some([service, group, namespace]) = label.parts() else {
             return Ok(Found::None { is_above: false });
@@ -192,7 +192,7 @@ impl Known {
             1 => return Ok(Found::One(found.remove(0))),
             _ => return Ok(Found::Several(found)),
         }
-        // With parts left out, the last one given may be a group or a namespace for other names.
+        // In a short name, the last label may be the group or the namespace of other names.
         let above = match label.given {
             1 => [
                 Some([namespace, service, ""]),
@@ -217,8 +217,8 @@ impl Known {
         }
     }
 
-    /// Takes over the states of a service for [`LOOK_AGAIN`]. Returns its last revision; `None` if
-    /// the shard refuses.
+    /// Watches a service for [`REFRESH_INTERVAL`]. Returns its last revision; `None` if the shard
+    /// rejects the call.
     async fn follow(&self, at: u32, key: &ServiceKey, mut after: u64) -> Option<u64> {
         let mut over = std::pin::pin!(async {
             sleep(LOOK_AGAIN).await;
@@ -250,7 +250,7 @@ impl Known {
         waiting.into_iter().for_each(Waker::wake);
     }
 
-    /// Whether a name was not asked for in a while. Called each time it is looked up again.
+    /// Whether a name has not been queried for a while. Called at each refresh.
     fn is_quiet(&self, at: u32) -> bool {
         let mut names = self.names.borrow_mut();
         let Some(entry) = names.entries.get_mut(at) else { return true };
@@ -288,8 +288,8 @@ impl Names {
         }
     }
 
-    /// Removes a name that nobody waits for; rather one that stands for nothing, or that was not
-    /// asked for lately.
+    /// Evicts a name that no query waits for, preferably one without a service or without recent
+    /// queries.
     fn give_up_one(&mut self) -> bool {
         let (mut second, end) = (None, self.entries.end());
         for _ in 0..PLACES_TRIED_MAX {
@@ -313,7 +313,7 @@ impl Names {
     }
 }
 
-/// `None` if the list cannot be read, which does not happen.
+/// `None` if the list cannot be parsed, which should never happen.
 async fn read(view: Arc<View>) -> Option<Records> {
     let (list, revision) = (view.body(&Filter::all()), view.revision);
     let read = match list.len() <= READ_HERE_BYTES_MAX {

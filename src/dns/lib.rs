@@ -1,4 +1,4 @@
-//! DNS: services as names, for whoever has no SDK. See README.md in its folder.
+//! A DNS server for service discovery without an SDK. See README.md in this directory.
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
@@ -35,19 +35,19 @@ use std::time::Duration;
 use zone::Meaning;
 pub use zone::{Label, Zone};
 
-/// The settings of DNS.
+/// The DNS settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
-    /// Addresses of the port, over UDP and TCP.
+    /// The listen addresses, for UDP and TCP.
     pub listen: Vec<SocketAddr>,
     pub zone: Zone,
-    /// Who is answered, beside this machine.
+    /// The client networks that are served, besides localhost.
     pub networks: Vec<Network>,
     /// The namespaces that are served; `None` is all.
     pub namespaces: Option<Vec<String>>,
-    /// Who is asked for names outside the zone.
+    /// The servers that resolve names outside the zone.
     pub upstreams: Vec<SocketAddr>,
-    /// How long each upstream server may take.
+    /// The timeout of each upstream server.
     pub upstream_timeout: Duration,
     /// The TTL of service records; `None`: it depends on how recently the service changed.
     pub ttl_s: Option<u32>,
@@ -56,7 +56,7 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// The namespace that a label stands for, if it is served.
+    /// The namespace that a label maps to, if it is served.
     fn namespace<'a>(&'a self, label: &'a str) -> Option<&'a str> {
         match &self.namespaces {
             None => Some(label),
@@ -67,7 +67,7 @@ impl Settings {
     }
 }
 
-/// How a query came.
+/// The transport of a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Over {
     Udp,
@@ -77,12 +77,12 @@ pub enum Over {
 /// What to do with a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
-    /// The answer has this length.
+    /// The response is written and has this length.
     Answered(usize),
     Silence,
-    /// It is not known yet: wait for the name, then ask again.
+    /// The name is not cached yet: wait for it, then retry.
     Wait(Label),
-    /// Another server has to be asked. The query has its number of bytes for EDNS there.
+    /// Forward the query upstream. The value is the offset of its EDNS payload size.
     Forward(Option<usize>),
 }
 
@@ -94,12 +94,12 @@ pub struct Dns {
     redo: Redo,
     readiness: Readiness,
     metrics: Metrics,
-    /// What random numbers are made of: a secret, and how many there were.
+    /// The random number generator: a secret key and a counter.
     secret: RandomState,
     drawn: Cell<u64>,
-    /// Queries that wait.
+    /// The number of deferred queries.
     waiting: Cell<usize>,
-    /// The current second, and the strangers refused in it.
+    /// The current second, and the REFUSED responses to disallowed clients in it.
     refused: Cell<(u64, u32)>,
 }
 
@@ -131,18 +131,18 @@ impl Dns {
         Self { readiness, ..self }
     }
 
-    /// A number that others cannot guess from those before.
+    /// An unpredictable random number.
     fn random(&self) -> u64 {
         self.drawn.set(self.drawn.get().wrapping_add(1));
         self.secret.hash_one(self.drawn.get())
     }
 
-    /// Whether clients that provide services may not have registered again since the start.
+    /// Whether the node has just started, so that providers may not have re-registered yet.
     fn is_new(&self) -> bool {
         !self.redo.is_over()
     }
 
-    /// Whether this client is answered: it is on this machine, or in a listed network.
+    /// Whether this client is served: it is local, or in a listed network.
     fn serves(&self, ip: IpAddr) -> bool {
         let ip = ip.to_canonical();
         ip.is_loopback()
@@ -151,8 +151,7 @@ impl Dns {
             || self.settings.networks.iter().any(|network| network.contains(ip))
     }
 
-    /// Whether one more stranger may be told so in this second. His address may be forged, and
-    /// belong to somebody who has not asked.
+    /// Rate-limits REFUSED responses, because source addresses can be spoofed.
     fn may_refuse(&self) -> bool {
         let now_s = self.epoch.elapsed_us() / 1_000_000;
         let (second, count) = self.refused.get();
@@ -161,7 +160,7 @@ impl Dns {
         count <= REFUSED_A_SECOND_MAX
     }
 
-    /// Answers a query, if what it needs is known. `is_last`: it has waited already.
+    /// Responds to a query from the cache. `has_waited`: it is the retry after [`Step::Wait`].
     pub fn answer(
         &self,
         (packet, from): (&[u8], IpAddr),
@@ -195,7 +194,7 @@ impl Dns {
         let has_upstreams = !self.settings.upstreams.is_empty();
         answer.offers_recursion(has_upstreams);
         if !is_served {
-            // Over UDP never longer than the query, whose sender may be forged.
+            // Over UDP the response is never longer than the query, whose source may be spoofed.
             return match over {
                 Over::Udp => self.end(&mut answer, Code::Refused),
                 Over::Tcp => self.refuse(answer, Code::Refused, PROHIBITED),
@@ -218,7 +217,7 @@ impl Dns {
         self.of_zone(&query, meaning, answer, (over, is_last))
     }
 
-    /// Takes a place for a query that waits. `None` if there are too many.
+    /// A permit for a deferred query. `None` if there are too many.
     fn wait(self: &Rc<Self>) -> Option<Waiting> {
         if self.waiting.get() >= WAITING_MAX {
             self.metrics.inc(Counter::LimitDnsWaiting);
@@ -229,7 +228,7 @@ impl Dns {
     }
 }
 
-/// The place of a query that waits; given back when dropped.
+/// The permit of a deferred query; released on drop.
 struct Waiting(Rc<Dns>);
 
 impl Drop for Waiting {

@@ -1,4 +1,4 @@
-//! Reads queries (RFC 1035 4, RFC 6891). Never panics, whatever the bytes are.
+//! Parses queries (RFC 1035 4, RFC 6891). Never panics on any input.
 
 /// The largest name in wire format, bytes.
 pub const NAME_BYTES_MAX: usize = 255;
@@ -7,7 +7,7 @@ const HEAD_BYTES: usize = 12;
 const LABEL_BYTES_MAX: u8 = 63;
 const KIND_OPT: u16 = 41;
 
-/// A response: such messages are never answered, so that two servers cannot answer each other.
+/// The QR bit. Responses are never answered, so that two servers cannot form a loop.
 const RESPONSE: u16 = 0x8000;
 const OPCODE: u16 = 0x7800;
 pub const WANTS_RECURSION: u16 = 0x0100;
@@ -15,7 +15,7 @@ const CHECKING_DISABLED: u16 = 0x0010;
 /// Header bits that a response copies from the query (RFC 1035 4.1.1, RFC 4035 3).
 const ECHOED: u16 = OPCODE | WANTS_RECURSION | CHECKING_DISABLED;
 
-/// Codes of answers.
+/// Response codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Code {
     NoError = 0,
@@ -62,12 +62,12 @@ pub fn labels(mut wire: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// What a client says of itself with EDNS.
+/// The client's EDNS parameters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Edns {
-    /// The longest answer it takes over UDP.
+    /// The longest UDP response that it accepts.
     pub bytes_max: u16,
-    /// Where the query has this number.
+    /// The offset of `bytes_max` in the query.
     pub bytes_max_at: usize,
     pub version: u8,
     /// The DO bit, which a response copies (RFC 3225 3).
@@ -86,17 +86,17 @@ pub struct Query<'a> {
     pub edns: Option<Edns>,
 }
 
-/// What an answer repeats of a query's first bytes.
+/// The header fields that a response copies from the query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Head {
     pub id: u16,
     pub flags: u16,
 }
 
-/// Why there is no query.
+/// Why a message is not a valid query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Unreadable {
-    /// Not worth an answer: no DNS, or itself an answer.
+    /// Gets no response: it is not DNS, or is itself a response.
     Silence,
     /// The error response has an OPT record if the message has one (RFC 6891 7).
     Answer(Head, Code, Option<Edns>),
@@ -123,7 +123,7 @@ impl<'a> Reader<'a> {
         self.take(2).map(|bytes| u16::from_be_bytes([bytes[0], bytes[1]]))
     }
 
-    /// A name without pointers: nothing before it could be pointed to.
+    /// Reads a name without compression pointers: there is nothing before it to point to.
     fn name(&mut self) -> Option<Name> {
         let mut name = Name { bytes: [0; NAME_BYTES_MAX], len: 0 };
         loop {
@@ -194,7 +194,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// The first OPT record of a message that is no valid query.
+/// The first OPT record of a message that is not a valid query.
 fn find_edns(bytes: &[u8], questions: u16) -> Option<Edns> {
     let mut reader = Reader { bytes, at: HEAD_BYTES };
     for _ in 0..questions {

@@ -1,14 +1,14 @@
-//! The addresses of one service, ready to be answered.
+//! The addresses of one service, prepared for responses.
 
 use super::zone::{Zone, encode_name, write_address};
 use serde::Deserialize;
 use std::borrow::Cow;
 use std::net::IpAddr;
 
-/// Steps of a weight of 1 in SRV records, whose weights are whole numbers.
+/// The SRV weight of an instance of weight 1. SRV weights are integers.
 const WEIGHT_STEPS: f64 = 100.0;
 
-/// What answers about a service consist of: healthy instances with a weight above 0.
+/// The records of a service: its healthy instances with a weight above 0.
 #[derive(Debug, Default, PartialEq)]
 pub struct Records {
     /// When the service changed, Unix ms: its revision.
@@ -18,7 +18,7 @@ pub struct Records {
     pub servers: Weighted<Server>,
 }
 
-/// An instance as SRV records have it.
+/// The data of an SRV record.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Server {
     pub target: Target,
@@ -57,7 +57,7 @@ impl<T> Default for Weighted<T> {
 }
 
 impl<T: Ord> Weighted<T> {
-    /// Equal items become one with the sum of their weights.
+    /// Merges equal items and adds their weights.
     fn of(mut items: Vec<(u64, T)>) -> Self {
         items.sort_unstable_by(|(_, left), (_, right)| left.cmp(right));
         items.dedup_by(|(more, next), (weight, item)| {
@@ -83,8 +83,8 @@ impl<T> Weighted<T> {
         self.0.len()
     }
 
-    /// All items once. Which is the first is decided by the random number: an item of twice the
-    /// weight is it twice as often. Most clients take the first.
+    /// All items, rotated so that the first is chosen at random, in proportion to its weight. Most
+    /// clients use the first.
     pub fn shuffled(&self, random: u64) -> impl Iterator<Item = &T> {
         let sum = self.0.last().map_or(1, |(sum, _)| *sum);
         let chosen = random % sum;
@@ -94,7 +94,7 @@ impl<T> Weighted<T> {
     }
 }
 
-/// A list as clients of Nacos get it, as far as it matters here.
+/// The needed fields of an instance list in Nacos' format.
 #[derive(Deserialize)]
 struct List<'a> {
     #[serde(borrow)]
@@ -117,7 +117,7 @@ impl Records {
         let hosts: Vec<Host<'_>> =
             hosts.into_iter().filter(|host| host.healthy && host.weight > 0.0).collect();
         let most = hosts.iter().map(|host| host.weight).fold(0.0, f64::max);
-        // All by the same factor, so that their ratios stay.
+        // All weights are scaled by the same factor, to preserve their ratios.
         let steps = WEIGHT_STEPS.min(f64::from(u16::MAX) / most);
         let (mut v4, mut v6, mut servers) = (Vec::new(), Vec::new(), Vec::new());
         for host in hosts {

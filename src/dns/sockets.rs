@@ -1,4 +1,4 @@
-//! The sockets of the port: for each address one over UDP and one over TCP on every core.
+//! The DNS sockets: a UDP and a TCP socket for each address on every core.
 
 use super::{Dns, tcp, udp};
 use nacre_runtime::executor::spawn;
@@ -13,7 +13,8 @@ use std::rc::Rc;
 /// Connections that may wait to be accepted on one core.
 const BACKLOG: i32 = 128;
 
-/// Bytes of queries that may wait on one core; the kernel may allow less. A burst of some thousand.
+/// The UDP receive buffer of one core, for a burst of a few thousand queries. The kernel may allow
+/// less.
 const RECEIVE_BUFFER_BYTES: usize = 4 << 20;
 
 /// A DNS socket could not be opened.
@@ -32,16 +33,16 @@ pub struct Sockets {
 }
 
 impl Sockets {
-    /// Opens them for these addresses.
+    /// Opens the sockets for these addresses.
     ///
     /// # Errors
-    /// What cannot be listened on.
+    /// An address cannot be bound.
     pub fn open(addresses: &[SocketAddr]) -> Result<Self, ListenError> {
         let mut sockets = Self::default();
         for address in addresses {
             let failed = |source| ListenError { address: *address, source };
             let udp = socket(*address, SocketType::DGRAM, true).map_err(failed)?;
-            // More than the default; if it is refused, long bursts lose some queries.
+            // Larger than the default; if this fails, long bursts lose some queries.
             let _ = sockopt::set_socket_recv_buffer_size(&udp, RECEIVE_BUFFER_BYTES);
             let tcp = socket(*address, SocketType::STREAM, true).map_err(failed)?;
             listen(&tcp, BACKLOG).map_err(|error| failed(error.into()))?;
@@ -53,7 +54,7 @@ impl Sockets {
 }
 
 impl Sockets {
-    /// Answers queries as long as the core runs. Call it on the core's executor.
+    /// Serves queries as long as the core runs. Call it on the core's executor.
     pub fn serve(self, dns: Rc<Dns>) {
         let open = Rc::new(Cell::new(0));
         for socket in self.udp {

@@ -1,4 +1,4 @@
-//! Queries over TCP: each message has its length before it (RFC 7766).
+//! Queries over TCP: each message has a length prefix (RFC 7766).
 
 use super::limits::{
     CONNECTIONS_MAX, IDLE, QUERIES_PER_CONNECTION_MAX, QUERY_BYTES_MAX, STREAM_BYTES_MAX,
@@ -13,17 +13,17 @@ use std::net::{IpAddr, TcpListener, TcpStream};
 use std::rc::Rc;
 use std::time::Duration;
 
-/// Pause after a failed accept, mostly for want of descriptors.
+/// Pause after a failed accept, which is usually caused by a lack of descriptors.
 const ACCEPT_AGAIN: Duration = Duration::from_millis(100);
 
 /// Accepts connections as long as the core runs. `open` counts those of all listeners.
 ///
 /// # Errors
-/// The socket cannot be waited for.
+/// The socket cannot be polled.
 pub async fn serve(dns: Rc<Dns>, listener: TcpListener, open: Rc<Cell<usize>>) -> io::Result<()> {
     let listener = Pollable::new(listener)?;
     loop {
-        // However many come, other tasks of the core go on.
+        // Yields, so that a flood of connections cannot starve other tasks.
         yield_now().await;
         let (stream, from) = match listener.get_ref().accept() {
             Ok(accepted) => accepted,
@@ -46,7 +46,7 @@ pub async fn serve(dns: Rc<Dns>, listener: TcpListener, open: Rc<Cell<usize>>) -
         let place = Place::take(&open);
         let dns = Rc::clone(&dns);
         spawn(async move {
-            // Whatever ends a connection, its client sees it.
+            // Errors are ignored: the client sees the connection close.
             let _ = connection(&dns, stream, from.ip()).await;
             drop(place);
         })
@@ -54,7 +54,7 @@ pub async fn serve(dns: Rc<Dns>, listener: TcpListener, open: Rc<Cell<usize>>) -
     }
 }
 
-/// The place of a connection; given back when dropped.
+/// The permit of a connection; released on drop.
 struct Place(Rc<Cell<usize>>);
 
 impl Place {
@@ -76,7 +76,7 @@ async fn connection(dns: &Rc<Dns>, stream: TcpStream, from: IpAddr) -> io::Resul
     let stream = Pollable::new(stream)?;
     let (mut query, mut out) = (Vec::new(), Vec::new());
     for _ in 0..QUERIES_PER_CONNECTION_MAX {
-        // Many queries may be there at once.
+        // Yields, because many queries may be pipelined.
         yield_now().await;
         let late = || io::Error::from(ErrorKind::TimedOut);
         within(IDLE, read_message(&stream, &mut query)).await.ok_or_else(late)??;

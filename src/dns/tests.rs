@@ -1,4 +1,4 @@
-//! Whole answers of one core, whose shard is played by the test.
+//! Tests complete responses of one core, with a mock shard.
 
 use super::answer_writer::{KIND_A, KIND_AAAA, KIND_NS, KIND_SOA};
 use super::limits::{NAMES_MAX, REFUSED_A_SECOND_MAX};
@@ -47,7 +47,7 @@ fn query(name: &str, kind: u16) -> Vec<u8> {
     bytes
 }
 
-/// The answer over UDP; `Err` has the name that has to be found out, and `None` for silence.
+/// The UDP response. `Err` has the name that needs a lookup, or `None` if the query is dropped.
 fn ask(dns: &Dns, query: &[u8], from: &str) -> Result<Vec<u8>, Option<Box<Label>>> {
     let mut out = [0; DATAGRAM_BYTES_MAX];
     match dns.answer((query, from.parse().unwrap()), Over::Udp, false, &mut out) {
@@ -58,7 +58,7 @@ fn ask(dns: &Dns, query: &[u8], from: &str) -> Result<Vec<u8>, Option<Box<Label>
     }
 }
 
-/// Code, and number of answers.
+/// The response code and the number of answer records.
 fn outcome(answer: &[u8]) -> (u8, u8) {
     (answer[3] & 15, answer[7])
 }
@@ -120,7 +120,7 @@ fn a_node_with_incomplete_lists_responds_with_servfail() {
     assert_eq!(outcome(&response), (2, 0));
 }
 
-/// Plays a shard without services, and counts what it is asked.
+/// Mocks a shard without services, and counts its calls.
 async fn play(shard_client: ShardClient, asked: Rc<Cell<usize>>) {
     loop {
         while let Some((ticket, call)) = shard_client.take_call() {
@@ -158,7 +158,7 @@ fn names_that_stand_for_nothing_make_room_for_others() {
 }
 
 proptest! {
-    /// Whatever comes, there is an answer that fits, or none.
+    /// Any input gets a response that fits the buffer, or none.
     #[test]
     fn fuzz_answers(
         bytes in proptest::collection::vec(any::<u8>(), 0..400),

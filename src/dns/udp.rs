@@ -1,4 +1,4 @@
-//! Queries over UDP. What is known is answered at once, without a task and without the heap.
+//! Queries over UDP. Cached names are served immediately, without a task or an allocation.
 
 use super::limits::{DATAGRAM_BYTES_MAX, DATAGRAMS_IN_A_ROW_MAX, QUERY_BYTES_MAX};
 use super::{Dns, Over, Step, forward};
@@ -7,13 +7,13 @@ use std::io;
 use std::net::{SocketAddr, UdpSocket};
 use std::rc::Rc;
 
-/// Answers queries as long as the core runs.
+/// Serves queries as long as the core runs.
 ///
 /// # Errors
-/// The socket cannot be waited for.
+/// The socket cannot be polled.
 pub async fn serve(dns: Rc<Dns>, socket: UdpSocket) -> io::Result<()> {
     let socket = Rc::new(Pollable::new(socket)?);
-    // Of a longer query the end is missing, so it is malformed.
+    // A longer query is truncated, and therefore malformed.
     let mut packet = [0; QUERY_BYTES_MAX];
     let mut out = [0; DATAGRAM_BYTES_MAX];
     loop {
@@ -22,12 +22,12 @@ pub async fn serve(dns: Rc<Dns>, socket: UdpSocket) -> io::Result<()> {
             let (length, from) = match socket.get_ref().recv_from(&mut packet) {
                 Ok(received) => received,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
-                // An earlier answer was refused by its receiver.
+                // An ICMP error for an earlier response.
                 Err(_) => continue,
             };
             let query = &packet[..length];
             match dns.answer((query, from.ip()), Over::Udp, false, &mut out) {
-                // What the kernel has no room for is lost, as datagrams may be. Clients ask again.
+                // If the send buffer is full, the datagram is dropped. Clients retry.
                 Step::Answered(length) => _ = socket.get_ref().send_to(&out[..length], from),
                 Step::Silence => {}
                 step => later(&dns, &socket, (query, from), step),
@@ -36,14 +36,14 @@ pub async fn serve(dns: Rc<Dns>, socket: UdpSocket) -> io::Result<()> {
     }
 }
 
-/// Answers a query when what it needs is there.
+/// Responds to a query after its lookup or forwarding.
 fn later(
     dns: &Rc<Dns>,
     socket: &Rc<Pollable<UdpSocket>>,
     (query, from): (&[u8], SocketAddr),
     step: Step,
 ) {
-    // Silence if too many wait: clients ask again.
+    // Drops the query if too many are deferred: clients retry.
     let Some(waiting) = dns.wait() else { return };
     let (dns, socket, query) = (Rc::clone(dns), Rc::clone(socket), query.to_vec());
     spawn(async move {

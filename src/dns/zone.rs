@@ -1,4 +1,4 @@
-//! What the names of the zone stand for.
+//! Maps the names of the zone to services and addresses.
 //!
 //! | Labels before the zone | Meaning |
 //! |---|---|
@@ -9,8 +9,8 @@
 //! | four numbers up to 255 | an IPv4 address, as SRV records name them |
 //! | four times eight hexadecimal digits | an IPv6 address |
 //!
-//! The number of labels decides, so no name has two meanings. How a service's name becomes a label:
-//! [`nacre_shards::naming::labels`].
+//! The number of labels decides, so no name is ambiguous. See [`nacre_shards::naming::labels`] for
+//! how a service name becomes a label.
 
 use super::message::{NAME_BYTES_MAX, Name, labels};
 use nacre_shards::naming::labels::{LABEL_BYTES_MAX, label_byte};
@@ -20,7 +20,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 const DEFAULT_GROUP: &[u8] = b"default-group";
 const PUBLIC: &[u8] = b"public";
 
-/// The domain that names of services end with.
+/// The domain suffix of service names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Zone {
     /// In wire format and lower case.
@@ -29,7 +29,7 @@ pub struct Zone {
     defaults: [Cow<'static, [u8]>; 2],
 }
 
-/// What a name stands for.
+/// What a name refers to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Meaning {
     /// Outside the zone.
@@ -38,26 +38,26 @@ pub enum Meaning {
     Apex,
     Service(Service),
     Address(IpAddr),
-    /// Nothing, and there never will be.
+    /// A name that can never exist.
     Nothing,
 }
 
-/// A service as it is asked for.
+/// A service name in a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Service {
     pub label: Label,
-    /// The name was for SRV records alone.
+    /// The name has an SRV prefix, so it has only SRV records.
     pub srv_only: bool,
-    /// Names of addresses may be below it.
+    /// It may be a parent of address names.
     pub has_addresses_below: bool,
 }
 
-/// The labels of a service, its group and its namespace in one text: the key of what is known.
+/// The labels of a service, its group and its namespace in one string: the cache key.
 #[derive(Debug, Clone, Copy)]
 pub struct Label {
     bytes: [u8; 3 * (LABEL_BYTES_MAX + 1)],
     len: u8,
-    /// How many of the three were given.
+    /// How many of the three labels the query had.
     pub given: u8,
 }
 
@@ -82,7 +82,7 @@ impl Label {
         self.len += 1;
     }
 
-    /// The same with the namespace as it is spelt.
+    /// Replaces the namespace with its configured spelling.
     pub fn within(mut self, namespace: &str) -> Self {
         let dots = self.key().iter().enumerate().filter(|(_, byte)| **byte == b'.');
         let start = dots.map(|(at, _)| at + 1).nth(1).unwrap_or_default();
@@ -91,12 +91,12 @@ impl Label {
         self
     }
 
-    /// All of it, for comparing.
+    /// The whole key, for comparisons.
     pub fn key(&self) -> &[u8] {
         &self.bytes[..usize::from(self.len)]
     }
 
-    /// Service, group and namespace. `None` if the namespace is no text.
+    /// Service, group and namespace. `None` if the namespace is not UTF-8.
     pub fn parts(&self) -> Option<[&str; 3]> {
         let mut parts = str::from_utf8(&self.key()[1..]).ok()?.splitn(3, '.');
         Some([parts.next()?, parts.next()?, parts.next()?])
@@ -115,7 +115,7 @@ impl Zone {
     /// Reads a domain such as `nacos` or `nacos.example.com`.
     pub fn parse(text: &str) -> Option<Self> {
         let wire = encode_name(text).filter(|_| !text.contains('_'))?;
-        // Room for an address before it.
+        // Leaves space for an address before the zone.
         let defaults = [DEFAULT_GROUP, PUBLIC].map(Cow::Borrowed);
         (wire.len() <= 128).then(|| Self { wire: wire.into(), defaults })
     }
@@ -217,7 +217,7 @@ fn address(labels: [&[u8]; 4]) -> Option<IpAddr> {
     Some(Ipv6Addr::from_bits(bits).into())
 }
 
-/// Appends the labels that stand for an address.
+/// Appends the labels that encode an address.
 pub fn write_address(ip: IpAddr, mut push: impl FnMut(u8)) {
     match ip {
         IpAddr::V4(ip) => {
@@ -307,7 +307,7 @@ mod tests {
         }
     }
 
-    /// The zone's bytes may stand inside a label.
+    /// The zone's bytes may occur inside a label.
     #[test]
     fn a_zone_begins_with_a_label() {
         let mut query = b"\0\0\0\0\0\x01\0\0\0\0\0\0".to_vec();

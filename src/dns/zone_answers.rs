@@ -1,4 +1,4 @@
-//! Answers about the zone's own names.
+//! Responses for the names in the zone.
 
 use super::answer_writer::{
     Answer, BUSY, INCOMPLETE, KIND_A, KIND_AAAA, KIND_ANY, KIND_NS, KIND_SOA, KIND_SRV, NOT_READY,
@@ -14,13 +14,13 @@ use nacre_node::telemetry::counter::Counter;
 use std::net::IpAddr;
 use std::ops::ControlFlow::{Break, Continue};
 
-/// The offset of the question's name in every answer.
+/// The offset of the question's name in every response.
 pub(super) const ASKED_AT: usize = 12;
 
 /// Bytes of an SRV record before its target.
 const TARGET_AT: usize = 18;
 
-/// Times of the SOA record that only secondary servers use, seconds.
+/// SOA timers that only secondary servers use, seconds.
 const REFRESH_S: u32 = 60;
 const RETRY_S: u32 = 10;
 const EXPIRE_S: u32 = 3_600;
@@ -41,7 +41,7 @@ pub(super) fn write_ip(
 }
 
 impl Dns {
-    /// Ends an answer and counts it.
+    /// Completes a response and counts it.
     pub(super) fn end(&self, answer: &mut Answer<'_>, code: Code) -> Step {
         self.metrics.inc(match code {
             Code::NoError => Counter::DnsFound,
@@ -54,12 +54,12 @@ impl Dns {
         Step::Answered(answer.code(code).end())
     }
 
-    /// An answer that has nothing but a code, and why.
+    /// A response with only an error code and an extended error.
     pub(super) fn refuse(&self, mut answer: Answer<'_>, code: Code, reason: Reason) -> Step {
         self.end(answer.reason(reason), code)
     }
 
-    /// Answers a query for a name of the zone.
+    /// Responds to a query for a name in the zone.
     pub(super) fn of_zone(
         &self,
         query: &Query<'_>,
@@ -92,7 +92,7 @@ impl Dns {
             }
             Meaning::Service(service) => {
                 let Some(label) = self.served(&service.label) else {
-                    // Resolvers that minimise queries ask for the parents of a name (RFC 8020).
+                    // Resolvers that minimise queries look up the parents of a name (RFC 8020).
                     if service.has_addresses_below || self.ends_with_namespace(&service.label) {
                         return self.finish(query, answer, over, NEGATIVE_TTL_S);
                     }
@@ -120,7 +120,7 @@ impl Dns {
         }
     }
 
-    /// The label with the namespace as it is spelt; `None` if that is not served.
+    /// The label with the configured spelling of its namespace; `None` if that is not served.
     pub(super) fn served(&self, label: &Label) -> Option<Label> {
         if self.settings.namespaces.is_none() {
             return Some(*label);
@@ -180,7 +180,7 @@ impl Dns {
         }
     }
 
-    /// A tenth of the time since the service changed: what changes often is kept shortly.
+    /// A tenth of the time since the service changed, so that volatile services are cached briefly.
     pub(super) fn ttl_s(&self, records: &Records) -> u32 {
         if let Some(ttl_s) = self.settings.ttl_s {
             return ttl_s;
@@ -200,7 +200,7 @@ impl Dns {
         ips.all(|ip| write_ip(answer, Part::Answer, ASKED_AT, ttl_s, ip))
     }
 
-    /// SRV records, and the addresses they name as far as there is room.
+    /// Writes SRV records, and as many of their targets' addresses as fit.
     fn write_servers(
         &self,
         answer: &mut Answer<'_>,
@@ -223,9 +223,9 @@ impl Dns {
             target.write(&self.settings.zone, |_| bytes += 1);
             let target_at = at + TARGET_AT;
             let fits = match target {
-                // Pointers reach no further.
+                // Compression pointers have 14 bits.
                 _ if target_at > 0x3fff => false,
-                // Several instances on one host are side by side.
+                // Instances on the same host are adjacent.
                 _ if last.replace(target) == Some(target) => true,
                 Target::Address(IpAddr::V4(ip)) => {
                     write_ip(answer, Part::Additional, target_at, TTL_MAX_S, &ip.octets())
@@ -243,7 +243,8 @@ impl Dns {
         count == servers.len()
     }
 
-    /// Ends an answer to an existing name. Without records it says how long that may be kept.
+    /// Completes a response for an existing name. Without records, it gets an SOA with the negative
+    /// TTL.
     fn finish(&self, query: &Query<'_>, mut answer: Answer<'_>, over: Over, ttl_s: u32) -> Step {
         if answer.is_empty() && !(over == Over::Udp && answer.is_truncated()) {
             self.write_soa(query, &mut answer, Part::Authority, ttl_s);
@@ -256,7 +257,7 @@ impl Dns {
         self.end(&mut answer, Code::NoName)
     }
 
-    /// Where the question has the zone's name.
+    /// The offset of the zone's name in the question.
     fn zone_at(&self, query: &Query<'_>) -> usize {
         ASKED_AT + self.settings.zone.prefix(&query.name).unwrap_or_default()
     }
@@ -269,7 +270,7 @@ impl Dns {
         });
     }
 
-    /// The time in it is for answers without records; the record itself has the same (RFC 2308 5).
+    /// Its MINIMUM field is the negative TTL, and the record itself has the same TTL (RFC 2308 5).
     fn write_soa(&self, query: &Query<'_>, answer: &mut Answer<'_>, part: Part, ttl_s: u32) {
         let zone_at = self.zone_at(query);
         let serial = (self.epoch.unix_ms() / 1_000) as u32;
