@@ -58,7 +58,7 @@ impl From<kube::Error> for ApiError {
     }
 }
 
-/// The message of an error and of its causes. hyper's own says no more than "Connect".
+/// The message of an error and of its causes. hyper's own message is only "Connect".
 pub fn with_causes(error: &dyn Error) -> String {
     let (mut text, mut cause) = (error.to_string(), error.source());
     while let Some(error) = cause {

@@ -1,5 +1,5 @@
-//! Configs here that belong to objects of Kubernetes, by their groups. The tables that every core
-//! reads are looked through again where they were replaced.
+//! The nacre configs that belong to Kubernetes objects, identified by their groups. Only the table
+//! slots that were replaced are scanned again.
 
 use super::configurations::{md5, object_of};
 use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
@@ -18,7 +18,7 @@ use std::sync::Arc;
 /// The group and the data id of a config.
 pub type Place = (String, String);
 
-/// Who has changed a config, in its history.
+/// The author of changes in a config's history.
 const AUTHOR: &str = "kubernetes";
 
 /// The prefix of the groups that hold copies of values replaced or deleted in Kubernetes.
@@ -26,14 +26,14 @@ const BACKUP_PREFIX: &str = "replaced.";
 
 pub struct Configs {
     tables: Arc<Tables>,
-    /// Of these namespaces.
+    /// The namespaces that are tracked.
     namespaces: BTreeSet<String>,
-    /// The tables at the last look.
+    /// The table slots at the last scan.
     seen: Vec<Arc<Slot>>,
-    /// The MD5 of each, by slot, namespace and place.
+    /// The MD5 of each config, by slot, namespace and ID.
     found: BTreeMap<(u32, String, Place), String>,
-    /// The namespaces that [`Configs::get`] has read since the last look, by slot. It may have
-    /// returned a state that no look sees, such as a config that was deleted right after its sync.
+    /// The namespaces that [`Configs::get`] has read since the last scan, by slot. It may have
+    /// returned a state that no scan sees, such as a config that was deleted right after its sync.
     read_since: RefCell<BTreeMap<u32, BTreeSet<String>>>,
 }
 
@@ -50,7 +50,7 @@ impl Configs {
         Self { tables, namespaces, seen: Vec::new(), found: BTreeMap::new(), read_since }
     }
 
-    /// Looks for changes, and returns the namespaces that have some.
+    /// Scans for changes, and returns the namespaces that have some.
     pub fn look(&mut self) -> BTreeSet<String> {
         let (mut changed, mut read_since) = (BTreeSet::new(), self.read_since.take());
         for number in 0..SLOTS {
@@ -85,13 +85,13 @@ impl Configs {
         self.found.append(&mut found);
     }
 
-    /// All of one namespace.
+    /// The IDs of all configs in a namespace.
     pub fn places(&self, namespace: &str) -> impl Iterator<Item = Place> {
         let own = self.found.keys().filter(move |(_, of, _)| of == namespace);
         own.map(|(.., place)| place.clone())
     }
 
-    /// One as it is now.
+    /// The current state of one config.
     pub fn get(&self, namespace: &str, (group, data_id): &Place) -> Option<Config> {
         let name = ConfigName { data_id, group, namespace };
         self.read_since.borrow_mut().entry(name.slot()).or_default().insert(namespace.to_owned());

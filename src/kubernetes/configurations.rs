@@ -42,10 +42,10 @@ pub fn object_of(group: &str) -> Option<(Kind, &str)> {
 }
 
 impl Configuration {
-    /// Why it cannot be followed.
+    /// Validates the resource.
     ///
     /// # Errors
-    /// As a sentence for its status.
+    /// A message for its status.
     pub fn check(&self, namespace: &str) -> Result<(), String> {
         if let Some(error) = &self.parse_error {
             return Err(error.clone());
@@ -79,7 +79,7 @@ impl Configuration {
         }
     }
 
-    /// Whether it is about this object.
+    /// Whether it covers this object.
     pub fn has(&self, kind: Kind, name: &str) -> bool {
         let refs = &self.spec.object_refs;
         let is_it = |kind_name: &str| match kind {

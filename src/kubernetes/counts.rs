@@ -5,15 +5,15 @@ use nacre_node::telemetry::tally::{GaugeFamily, Tallied, Tally};
 
 #[derive(Debug)]
 pub struct Counts {
-    /// Times that all objects of a kind were read.
+    /// Complete lists of all objects of a kind.
     pub lists: Tally,
     pub events: Tally,
     /// Failed list and watch requests.
     pub failures: Tally,
-    /// Services that were brought in line here, and in Kubernetes.
+    /// Services that were reconciled in nacre, and in Kubernetes.
     pub imported: Tally,
     pub exported: Tally,
-    /// Services that could not be, and are tried again.
+    /// Services that failed to reconcile, and are retried.
     pub not_imported: Tally,
     pub not_exported: Tally,
     pub problems: Problems,

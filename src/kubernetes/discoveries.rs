@@ -3,11 +3,12 @@
 use super::objects::{Discovery, DiscoveryStatus, ServiceStatus};
 use std::collections::BTreeMap;
 
-/// What that controller adds, so that it can clean up. It is removed when that is done.
+/// The finalizer that `nacos-controller` adds. It is removed after the cleanup.
 pub const FINALIZER: &str = "nacos.io/sd-finalizer";
 
 impl Discovery {
-    /// Why it publishes nothing. `namespace` is the one here for services of its own one.
+    /// Why it publishes nothing. `namespace` is the nacre namespace that its Kubernetes namespace
+    /// maps to.
     pub fn refusal(&self, namespace: Option<&str>) -> Option<String> {
         if self.parse_error.is_some() {
             return self.parse_error.clone();
@@ -34,7 +35,7 @@ impl Discovery {
             && (services.is_empty() || services.iter().any(|name| name == service))
     }
 
-    /// The status for these services. Times stay where nothing else is new.
+    /// The status for these services. Timestamps of unchanged entries are kept.
     pub fn renewed(
         &self,
         services: Vec<ServiceStatus>,

@@ -1,5 +1,5 @@
-//! A service of nacre as objects of Kubernetes: a headless `Service`, and slices with its
-//! instances. `docs/kubernetes.md` tells operators the rules.
+//! Maps a nacre service to Kubernetes objects: a headless `Service`, and slices with its instances.
+//! The rules are in `docs/kubernetes.md`.
 
 use super::objects::{Endpoint, Metadata, SERVICE_NAME, Service, Slice};
 use super::publication::{BY_DISCOVERY, BY_SETTINGS, OWNER};
@@ -10,13 +10,13 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-/// The annotation that says which service of nacre an object is for.
+/// The annotation that names the nacre service of an object.
 pub const SERVICE: &str = "nacre/service";
 
 /// The label that tells kube-proxy to skip a slice.
 const HEADLESS: &str = "service.kubernetes.io/headless";
 
-/// Endpoints of one slice; the API server takes no more.
+/// Endpoints per slice: the API server's limit.
 const ENDPOINTS_MAX: usize = 1_000;
 
 /// The objects of one service.
@@ -38,8 +38,8 @@ pub struct ExportedSlice {
     pub endpoints: Vec<(IpAddr, String)>,
 }
 
-/// The name of its objects: that of the service as a label of DNS, with the group unless that is
-/// the default one. Several services may have the same.
+/// The name of a service's objects: the service name as a DNS label, plus the group unless it is
+/// the default. Several services may map to the same name.
 pub fn name(key: &ServiceKey) -> String {
     let text = match key.group() {
         DEFAULT_GROUP => key.service().to_owned(),
@@ -47,7 +47,7 @@ pub fn name(key: &ServiceKey) -> String {
     };
     let label: String = text.bytes().map(|byte| char::from(label_byte(byte))).collect();
     let label = label.trim_matches('-');
-    // Names of services begin with a letter.
+    // Service names must begin with a letter.
     let first = if label.starts_with(|first: char| first.is_ascii_alphabetic()) { "" } else { "s" };
     let whole: String = first.chars().chain(label.chars()).take(LABEL_BYTES_MAX).collect();
     whole.trim_end_matches('-').to_owned()
@@ -59,8 +59,8 @@ pub fn is_theirs(instance: &Instance) -> bool {
     [BY_SETTINGS, BY_DISCOVERY].into_iter().any(said)
 }
 
-/// The objects for these instances. Those from Kubernetes are not sent back, and addresses that
-/// Kubernetes refuses are left out, since it would refuse the whole slice.
+/// The objects for these instances. Imported instances are not exported again, and addresses that
+/// Kubernetes rejects are left out, because it would reject the whole slice.
 pub fn of(key: &ServiceKey, name: &str, instances: &[Instance]) -> Export {
     let mut groups: BTreeMap<(bool, u16), BTreeMap<IpAddr, String>> = BTreeMap::new();
     for instance in instances.iter().filter(|of| of.healthy && of.enabled && of.weight > 0.0) {
@@ -102,7 +102,7 @@ pub fn keep_metadata(object: &mut Value, existing: &Metadata) {
     }
 }
 
-/// Whether Kubernetes takes an address as an endpoint.
+/// Whether Kubernetes accepts an address as an endpoint.
 fn is_taken(ip: &IpAddr) -> bool {
     let is_local = match ip {
         IpAddr::V4(ip) => ip.is_link_local(),
@@ -112,14 +112,14 @@ fn is_taken(ip: &IpAddr) -> bool {
 }
 
 impl Export {
-    /// Whether the service has everything that this says of it.
+    /// Whether the Service already has the desired ports and annotation.
     pub fn is_like(&self, service: &Service) -> bool {
         let ports: Vec<_> = service.spec.ports.iter().map(|port| port.port).collect();
         let of = service.metadata.annotations.get(SERVICE);
         self.port.is_none_or(|port| ports == [i64::from(port)]) && of == Some(&self.of)
     }
 
-    /// A new service.
+    /// The manifest of a new Service.
     pub fn service(&self, (namespace, name): (&str, &str), owner: &str) -> Value {
         json!({
             "apiVersion": "v1",
@@ -134,7 +134,7 @@ impl Export {
         })
     }
 
-    /// An existing one as it should be. What others have added stays.
+    /// Updates an existing Service. Fields that others have added are kept.
     pub fn renewed(&self, mut service: Value) -> Value {
         if self.port.is_some() {
             service["spec"]["ports"] = self.ports();
@@ -163,7 +163,7 @@ impl ExportedSlice {
             && self.endpoints.iter().zip(&slice.endpoints).all(is_same)
     }
 
-    /// Its object. Kubernetes removes it with its service, whose id this is.
+    /// The slice's manifest. Its owner reference makes Kubernetes delete it with the Service.
     pub fn object(&self, service: &Service, name: &str, owner: &str) -> Value {
         let endpoint = |(ip, zone): &(IpAddr, String)| {
             let mut endpoint = json!({"addresses": [ip], "conditions": {"ready": true}});
@@ -250,7 +250,7 @@ mod tests {
             export.slices.iter().map(|(name, of)| (&**name, of.endpoints.len())).collect();
         assert_eq!(shown, [("a-v4-80-0", 2), ("a-v4-90-0", 1), ("a-v6-80-0", 1)]);
         assert_eq!((export.port, &*export.of), (Some(80), "n/DEFAULT_GROUP/a"));
-        // What is written is what is wanted when it is read again.
+        // The written objects match the desired state when read back.
         let service = export.service(("shop", "a"), "me");
         let Object::Service(service) = Kind::Service.read(&service).unwrap() else { panic!() };
         assert!(export.is_like(&service));

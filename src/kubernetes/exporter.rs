@@ -36,10 +36,10 @@ use std::time::Duration;
 /// Version conflicts are reported only after this many in a row.
 const CONFLICTS_MAX: u32 = 5;
 
-/// What the thread is made of.
+/// The state of the exporter thread.
 pub struct Exporter {
     pub api: Api,
-    /// Namespaces of nacre, with those of Kubernetes that get their services.
+    /// Maps nacre namespaces to the Kubernetes namespaces that receive their services.
     pub namespaces: BTreeMap<String, String>,
     /// The value of the label that marks its objects.
     pub owner: String,
@@ -54,15 +54,16 @@ pub struct Exporter {
     pub here: Here,
 }
 
-/// What is known of services here, in one term.
+/// The state of nacre's services in one leader term.
 #[derive(Debug, Default)]
 pub struct Here {
-    /// The revisions at the last look, which has ended if there is a time for the next one, ms.
+    /// The revisions at the last scan, and the time of the next scan, ms.
     revisions: BTreeMap<ServiceKey, u64>,
     next_look_ms: Option<u64>,
-    /// Which services want objects of this name, `namespace/name` in Kubernetes.
+    /// The services that map to each Kubernetes `namespace/name`.
     by_name: BTreeMap<String, BTreeSet<ServiceKey>>,
-    /// Names whose objects had everything once that is here, since this node has started.
+    /// Names whose endpoints have all been registered in nacre at some time since this node
+    /// started.
     complete: BTreeSet<String>,
     /// Whether the services were listed once. Until then all would appear deleted.
     is_listed: bool,
@@ -73,7 +74,7 @@ pub struct Here {
 
 enum ExportError {
     Stopped,
-    /// Somebody else has written, or an event about an own write is not here yet.
+    /// Another client has written, or the event for our own write has not arrived yet.
     Conflict(String),
     Failed(String),
 }
@@ -205,7 +206,7 @@ impl Exporter {
         self.known.due.entry(object).or_insert(self.epoch.elapsed_ms() + backoff_ms(times));
     }
 
-    /// Finds services that have come, changed or gone since the last look.
+    /// Finds services that were added, changed or removed since the last scan.
     fn look(&mut self) -> Result<(), Stopped> {
         let Some(found) = self.revisions()? else { return Ok(()) };
         let before = std::mem::take(&mut self.here.revisions);
@@ -225,7 +226,8 @@ impl Exporter {
         Ok(())
     }
 
-    /// The services of these namespaces. `None`: a core had no room for the question.
+    /// The revisions of the services in the mapped namespaces. `None` if a core was too busy for
+    /// the query.
     fn revisions(&self) -> Result<Option<BTreeMap<ServiceKey, u64>>, Stopped> {
         let mut found = BTreeMap::new();
         for (namespace, core) in
@@ -253,7 +255,7 @@ impl Exporter {
         Ok(Some(found))
     }
 
-    /// The instances of a service that can be asked.
+    /// The healthy instances of a service.
     fn instances(&self, key: &ServiceKey) -> Result<Vec<Instance>, ExportError> {
         let [namespace, group, service] =
             [key.namespace(), key.group(), key.service()].map(str::to_owned);
@@ -269,7 +271,8 @@ impl Exporter {
         info.map(|info| info.hosts).map_err(|error| ExportError::Failed(error.to_string()))
     }
 
-    /// Which of several services with one name has the objects: the one that has them already.
+    /// Of several services with one name, the one that is published: preferably the one that
+    /// already is.
     fn chosen(&self, object: &str) -> Option<ServiceKey> {
         let wanting = self.here.by_name.get(object)?;
         let there = self.known.world.service(object);
@@ -359,8 +362,8 @@ impl Exporter {
         Ok(())
     }
 
-    /// After a start, those who provide a service may not be back yet: until then nothing is taken
-    /// away that this run has not seen here.
+    /// After a start, providers may not have re-registered yet. Until then, no endpoint is removed
+    /// that this process has not seen in nacre.
     fn may_shrink(&mut self, object: &str, export: &Export) -> bool {
         let slices = self.known.world.slices(object);
         let has = |address: &String| {
@@ -415,7 +418,7 @@ impl Exporter {
         self.redo.is_over() || self.here.complete.contains(object)
     }
 
-    /// No service wants these objects any more.
+    /// Deletes objects that no service maps to any more.
     fn delete(&mut self, api: &Api, object: &str) -> Result<(), ExportError> {
         if !self.may_delete(object) {
             if self.known.world.service(object).is_some() {

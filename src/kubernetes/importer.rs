@@ -26,7 +26,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
-/// What the thread is made of.
+/// The state of the importer thread.
 pub struct Importer {
     pub rules: Rules,
     pub tables: Arc<Tables>,
@@ -36,7 +36,7 @@ pub struct Importer {
     pub counts: Arc<Counts>,
     pub scopes: Vec<Scope>,
     pub known: InformerCache,
-    /// Where instances of a service of Kubernetes are here, or may be.
+    /// The nacre services that have, or may have, instances of each Kubernetes Service.
     pub placed: BTreeMap<String, BTreeSet<ServiceKey>>,
     /// The version of the service tables at the last check for changes made in nacre.
     pub services_version: u64,
@@ -209,7 +209,7 @@ impl Importer {
         }
     }
 
-    /// Brings in line what is due, many services at a time, step by step.
+    /// Reconciles the services that are due, concurrently and step by step.
     fn work(&mut self) -> Result<(), Stopped> {
         let mut open = self.next_batch();
         for _ in 0..STEPS_MAX {
@@ -218,7 +218,7 @@ impl Importer {
             }
             open = self.step(open)?;
         }
-        // Somebody else changes them all the time.
+        // These are being modified concurrently by another client.
         open.into_iter()
             .for_each(|object| self.refuse(object, "it is being modified concurrently"));
         Ok(())
@@ -253,7 +253,7 @@ impl Importer {
             answers.iter().zip(creates).map(|(answer, is_create)| refusal(answer, is_create));
         let mut left = Vec::new();
         for (object, count) in under_way {
-            // All are looked at, so that the next service finds its own.
+            // Consumes all of this service's results, so that the next one starts at its own.
             let of_object: Vec<_> = refusals.by_ref().take(count).flatten().collect();
             match of_object.first() {
                 Some(why) => self.refuse(object, why),
@@ -263,7 +263,7 @@ impl Importer {
         Ok(left)
     }
 
-    /// What is to be done next for a service of Kubernetes, which may be gone.
+    /// The next step for a Kubernetes Service, which may have been deleted.
     fn next(&mut self, object: &str) -> Step {
         let wanted = self.publication(object);
         let wanted_key = wanted.as_ref().and_then(steps::key);
@@ -345,7 +345,7 @@ pub fn refusal(answer: &Answer, is_create: bool) -> Option<String> {
         Answer::Refused(refused) => (refused.code, refused.text.to_string()),
         other => return Some(format!("unexpected response: {other:?}")),
     };
-    // It is there, and not in the log.
+    // The service exists, but not in the replicated log, so clients have registered it.
     let is_theirs = is_create && code == Code::ServiceAlreadyExist;
     Some(if is_theirs { BY_CLIENTS.to_owned() } else { text })
 }

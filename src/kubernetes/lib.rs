@@ -61,39 +61,39 @@ use std::sync::Arc;
 use std::time::Duration;
 use turn::Position;
 
-/// How often the active node is determined.
+/// How often leadership is checked.
 const TURN_EVERY: Duration = Duration::from_millis(100);
 
-/// What is set.
+/// The settings of the Kubernetes sync.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
     pub access: Access,
     pub import: Option<Import>,
     pub export: Option<Export>,
-    /// Where resources of `nacos-controller` have an effect.
+    /// The namespaces in which resources of `nacos-controller` are reconciled.
     pub resources: Option<Namespaces>,
-    /// UTF-16 units of the metadata of an instance.
+    /// The limit of an instance's metadata, in UTF-16 units.
     pub metadata_units_max: usize,
 }
 
-/// What comes from Kubernetes.
+/// The settings for importing Services from Kubernetes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Import {
     pub rules: Rules,
-    /// Which services are taken, as `kubectl -l` has it; all if empty.
+    /// A label selector for the Services, as for `kubectl -l`; all if empty.
     pub selector: String,
 }
 
-/// What goes there.
+/// The settings for publishing services to Kubernetes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Export {
-    /// Namespaces here, with those there.
+    /// Maps nacre namespaces to Kubernetes namespaces.
     pub namespaces: BTreeMap<String, String>,
-    /// The value of the label that marks what was made there.
+    /// The value of the label that marks the created objects.
     pub owner: String,
 }
 
-/// What the threads need of the node.
+/// The node resources that the sync threads use.
 pub struct SyncContext {
     pub tables: Arc<Tables>,
     pub cores: u16,
@@ -102,7 +102,7 @@ pub struct SyncContext {
     pub counts: Arc<Counts>,
 }
 
-/// What belongs on the Raft core.
+/// The part of the sync that runs on the Raft core.
 pub struct CoreSide {
     pub counts: Arc<Counts>,
     core_ends: Vec<CoreEnd>,
@@ -112,7 +112,7 @@ impl CoreSide {
     /// Serves the threads as long as the core runs. Call it on the Raft core.
     ///
     /// # Errors
-    /// The limit of open files.
+    /// The open-files limit is reached.
     pub fn serve(
         self,
         durable: Rc<Durable>,
@@ -122,7 +122,7 @@ impl CoreSide {
         let (counts, session, election) = (self.counts, rand::random(), Cell::new(None));
         let turn = counts.problems.turn.clone();
         let refresh_turn: Rc<dyn Fn()> = Rc::new(move || {
-            // A leader without a majority does not know whether there is another one.
+            // A leader without a quorum does not know whether there is another one.
             let status = durable.group().map(|group| group.status());
             let Some(status) = status.filter(|status| status.leader == Some(status.node)) else {
                 return turn.set(None);

@@ -21,24 +21,24 @@ pub const OBJECTS_MAX: usize = 262_144;
 pub const EVENTS_MAX: usize = 1_024;
 pub const QUEUE_RETRY_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Calls of a shard that are under way at once. They share writes to the disk.
+/// Concurrent shard calls. They share disk writes.
 pub const CALLS_MAX: usize = 128;
 
-/// Services that are compared before events are read again.
+/// Services that are reconciled before events are read again.
 pub const SERVICES_AT_ONCE: usize = 1_024;
 
-/// Steps in a row for one service: made, set up, given its instances, looked at once more.
+/// Consecutive steps for one service: create, configure, register instances, verify.
 pub const STEPS_MAX: usize = 8;
 
 /// How long a thread sleeps when nothing is due.
 pub const IDLE: Duration = Duration::from_secs(3_600);
 
-/// Interval of looking for changes of services here that go to Kubernetes, and the largest share of
-/// the time that it may take, as a divisor.
+/// Interval of scanning for changes of exported services, and the largest share of the time that
+/// scans may take, as a divisor.
 pub const LOOK_EVERY: Duration = Duration::from_millis(250);
 pub const LOOK_SHARE: u64 = 20;
 
-/// Interval of looking for changes of configs that belong to objects of Kubernetes.
+/// Interval of scanning for changes of configs that belong to Kubernetes objects.
 pub const CONFIGS_EVERY: Duration = Duration::from_millis(500);
 
 /// Deletions within the window that need no confirmation: of the keys of one

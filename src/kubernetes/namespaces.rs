@@ -1,21 +1,21 @@
-//! Which namespace of nacre belongs to a namespace of Kubernetes.
+//! Maps Kubernetes namespaces to nacre namespaces.
 
 use super::limits::NAMESPACES_MAX;
 use nacre_proto::list;
 use std::collections::BTreeMap;
 
-/// As in `shop, staging=test, *=public`.
+/// A mapping such as `shop, staging=test, *=public`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Namespaces {
     named: BTreeMap<String, String>,
     others: Others,
 }
 
-/// Those that are not named.
+/// The mapping of namespaces that are not listed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Others {
     None,
-    /// Each belongs to the one with the same name.
+    /// Each maps to the nacre namespace of the same name.
     Same,
     All(String),
 }
@@ -36,7 +36,7 @@ pub enum NamespacesError {
 const OTHERS: &str = "*";
 
 impl Namespaces {
-    /// Reads a list. An empty one means all, each with its own name.
+    /// Parses a list. An empty one maps every namespace to the same name.
     ///
     /// # Errors
     /// An entry is invalid or repeated, or there are too many.
@@ -73,7 +73,7 @@ impl Namespaces {
         Ok(all)
     }
 
-    /// The namespace of nacre for this one of Kubernetes. `None`: it is left alone.
+    /// The nacre namespace for a Kubernetes namespace. `None` if it is not synced.
     pub fn of<'a>(&'a self, kubernetes: &'a str) -> Option<&'a str> {
         match (self.named.get(kubernetes), &self.others) {
             (Some(named), _) => Some(named),
@@ -83,17 +83,17 @@ impl Namespaces {
         }
     }
 
-    /// Those that are named.
+    /// The explicitly listed mappings.
     pub fn named(&self) -> &BTreeMap<String, String> {
         &self.named
     }
 
-    /// Whether more are meant than those that are named.
+    /// Whether the mapping has a wildcard.
     pub fn has_others(&self) -> bool {
         self.others != Others::None
     }
 
-    /// What is to be followed: all of Kubernetes (`None`), or each of these.
+    /// The namespaces to watch: the whole cluster (`None`), or each listed one.
     pub fn scopes(&self) -> Vec<Option<String>> {
         match self.others {
             Others::None => self.named.keys().cloned().map(Some).collect(),

@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// What is followed.
+/// The kinds of objects that are watched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     Service,
@@ -42,7 +42,7 @@ pub struct Metadata {
     pub resource_version: String,
     pub uid: String,
     pub generation: i64,
-    /// Somebody deletes it: it goes when its finalizers are done.
+    /// Set while the object is terminating: it is removed when its finalizers are done.
     pub deletion_timestamp: Option<String>,
     #[serde(deserialize_with = "or_none")]
     pub finalizers: Vec<String>,
@@ -65,7 +65,7 @@ pub struct Service {
 pub struct ServiceSpec {
     #[serde(deserialize_with = "or_none")]
     pub ports: Vec<Port>,
-    /// `IPv4` and `IPv6` in the order of the service; the first is its main one.
+    /// `IPv4` and `IPv6`; the first is the primary family.
     #[serde(deserialize_with = "or_none")]
     pub ip_families: Vec<String>,
     #[serde(deserialize_with = "or_none")]
@@ -110,7 +110,7 @@ pub struct Endpoint {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct Conditions {
-    /// Not said means that it is.
+    /// Absent means ready.
     pub ready: Option<bool>,
 }
 
@@ -129,7 +129,7 @@ pub struct Discovery {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DiscoverySpec {
-    /// All of its namespace if empty.
+    /// Empty selects all Services of its namespace.
     #[serde(deserialize_with = "or_none")]
     pub services: Vec<String>,
     pub sync_direct: String,
@@ -220,13 +220,13 @@ pub struct ConfigurationStatus {
 #[serde(rename_all = "camelCase", default)]
 pub struct Data {
     pub metadata: Metadata,
-    /// Of a secret in Base64.
+    /// Base64-encoded in a Secret.
     #[serde(deserialize_with = "or_none")]
     pub data: BTreeMap<String, String>,
-    /// Of a ConfigMap in Base64.
+    /// A ConfigMap's binary values, Base64-encoded.
     #[serde(deserialize_with = "or_none")]
     pub binary_data: BTreeMap<String, String>,
-    /// What kind of secret it is.
+    /// The type of a Secret.
     #[serde(rename = "type")]
     pub kind: String,
 }
@@ -234,19 +234,19 @@ pub struct Data {
 /// The label by which a slice names its service.
 pub const SERVICE_NAME: &str = "kubernetes.io/service-name";
 
-/// Go writes empty lists, maps and texts as `null` in places.
+/// Go sometimes serializes empty lists, maps and strings as `null`.
 fn or_none<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(
     deserializer: D,
 ) -> Result<T, D::Error> {
     Ok(Option::deserialize(deserializer)?.unwrap_or_default())
 }
 
-/// The text that this Base64 stands for.
+/// Decodes Base64 to a UTF-8 string.
 pub fn text_of(encoded: &str) -> Option<String> {
     String::from_utf8(STANDARD.decode(encoded).ok()?).ok()
 }
 
-/// The Base64 of a text.
+/// Encodes a string as Base64.
 pub fn encoded(text: &str) -> String {
     STANDARD.encode(text)
 }
@@ -303,7 +303,7 @@ impl Kind {
     /// Reads one object.
     ///
     /// # Errors
-    /// It is none of this kind.
+    /// The JSON is not an object of this kind.
     pub fn read(self, json: &Value) -> Result<Object, serde_json::Error> {
         Ok(match self {
             Kind::Service => Object::Service(Deserialize::deserialize(json)?),
@@ -365,7 +365,7 @@ impl Metadata {
         format!("{}/{}", self.namespace, self.name)
     }
 
-    /// Whether it is deleted, and only waits for finalizers.
+    /// Whether it is being deleted, and only waits for finalizers.
     pub fn is_going(&self) -> bool {
         self.deletion_timestamp.is_some()
     }

@@ -1,23 +1,23 @@
-//! A service of Kubernetes as a service of nacre. `docs/kubernetes.md` tells operators the rules.
+//! Maps a Kubernetes Service to a nacre service. The rules are in `docs/kubernetes.md`.
 
 use super::namespaces::Namespaces;
 use super::objects::{Metadata, Port, Service, Slice};
 use nacre_shards::naming::host::KUBERNETES_MARKS;
 use std::collections::BTreeMap;
 
-/// In the metadata of each instance that comes from Kubernetes: its service there. One key for
-/// those that the settings publish, one for those of `ServiceDiscovery` resources.
+/// The metadata keys that name the source Service of an imported instance: one for imports by the
+/// settings, one for those by `ServiceDiscovery` resources.
 pub const BY_SETTINGS: &str = KUBERNETES_MARKS[0];
 pub const BY_DISCOVERY: &str = KUBERNETES_MARKS[1];
 
-/// A key of the metadata and its value. Only instances that have it are ever changed or removed.
+/// A metadata key and value. Only instances that have it are ever changed or removed.
 #[derive(Debug, Clone, Copy)]
 pub struct Mark<'a> {
     pub key: &'static str,
     pub of: &'a str,
 }
 
-/// The label of services that nacre has made there: they do not come back.
+/// The label of Services that nacre has created. They are not imported again.
 pub const OWNER: &str = "nacre/owner";
 
 /// Annotations of `nacos-controller`, with the same meaning.
@@ -27,7 +27,7 @@ const GROUP: &str = "nacos.io/service-group";
 const PORT: &str = "nacos.io/service-port";
 const META: &str = "nacos.io/service-meta";
 
-/// What is the same for all services.
+/// The import rules, common to all services.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rules {
     /// The key of the `Mark`.
@@ -38,7 +38,7 @@ pub struct Rules {
     pub metadata_units_max: usize,
 }
 
-/// What one service of Kubernetes is to be in nacre.
+/// The desired state in nacre of one Kubernetes Service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Publication {
     pub namespace: String,
@@ -54,7 +54,7 @@ pub struct Instance {
     pub metadata: BTreeMap<String, String>,
 }
 
-/// `None` if the service is to be left alone.
+/// `None` if the Service is not imported.
 pub fn of<'a>(
     service: &Service,
     slices: impl Iterator<Item = &'a Slice>,
@@ -84,7 +84,7 @@ pub fn of<'a>(
                     rules.metadata_units_max,
                 ),
             };
-            // While an endpoint moves from one slice to another it is in both.
+            // An endpoint that is moving between slices appears in both.
             let known = instances.entry((ip.clone(), number)).or_insert(instance.clone());
             if instance.is_ready && !known.is_ready {
                 *known = instance;
@@ -115,7 +115,7 @@ fn address_type<'a>(service: &'a Service, slices: &[&Slice]) -> &'a str {
     present.filter(|_| service.spec.selector.is_empty()).unwrap_or(primary)
 }
 
-/// The port that clients of nacre are given: the first one of the service, or what it says.
+/// The port of the instances: the Service's first port, unless an annotation selects one.
 struct MainPort<'a> {
     name: &'a str,
     given: Option<i32>,
@@ -145,7 +145,7 @@ impl<'a> MainPort<'a> {
 
 type Pairs = Vec<(String, String)>;
 
-/// What only some instances have.
+/// The metadata that only some instances have.
 struct Own(Pairs);
 
 /// The zone, and the named ports of a service with several.
@@ -162,9 +162,8 @@ impl Own {
     }
 }
 
-/// What all instances of a service have, in the order in which it wins and is kept: what the
-/// service says for this purpose, its annotations, its labels. Keys with a domain are meant for
-/// somebody else.
+/// The metadata of all instances of a service, in order of priority: the `service-meta` annotation,
+/// other annotations, labels. Keys with a domain prefix belong to other tools and are skipped.
 fn common(metadata: &Metadata, protocol: &str) -> Pairs {
     let meta = metadata.annotations.get(META).map(String::as_str).unwrap_or("{}");
     let meta: BTreeMap<String, String> = serde_json::from_str(meta).unwrap_or_else(|error| {

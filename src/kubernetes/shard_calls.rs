@@ -1,5 +1,5 @@
-//! How the thread calls the shards: calls go to a core in a bounded queue, which answers all of one
-//! job together.
+//! Shard calls from a reconciler thread. They go through a bounded queue to a core, which replies
+//! to all calls of a job together.
 
 use super::limits::CALLS_MAX;
 use nacre_node::reactor::shard_client::ShardClient;
@@ -29,11 +29,11 @@ pub struct CoreEnd {
     core_waker: Arc<CoreWaker>,
 }
 
-/// The node stops: there will be no answer.
+/// The node is stopping, so there will be no reply.
 #[derive(Debug)]
 pub struct Stopped;
 
-/// Makes both ends.
+/// Creates both ends.
 ///
 /// # Errors
 /// There is no free descriptor.
@@ -45,8 +45,7 @@ pub fn shard_calls() -> io::Result<(ShardCalls, CoreEnd)> {
 }
 
 impl ShardCalls {
-    /// The answers to these calls, which are carried out in this order as far as they concern the
-    /// same service.
+    /// The replies to these calls. Calls for the same service are executed in order.
     pub fn ask(&self, calls: Vec<Call>) -> Result<Vec<Answer>, Stopped> {
         let mut answers = Vec::with_capacity(calls.len());
         let mut left = calls.into_iter().peekable();
@@ -74,10 +73,10 @@ impl ShardCalls {
 }
 
 impl CoreEnd {
-    /// Carries out jobs as long as the core runs.
+    /// Executes jobs as long as the core runs.
     ///
     /// # Errors
-    /// The limit of open files.
+    /// The open-files limit is reached.
     pub fn serve(self, shard_client: ShardClient, refresh_turn: Rc<dyn Fn()>) -> io::Result<()> {
         let woken = Pollable::new(self.core_waker.descriptor()?)?;
         executor::spawn(async move {
@@ -108,7 +107,7 @@ async fn carry_out(job: Job, shard_client: &ShardClient, refresh_turn: &dyn Fn()
     if job.calls.is_empty() {
         refresh_turn();
     }
-    // All are under way before the first answer is waited for.
+    // All calls are sent before the first reply is awaited.
     let asked: Vec<_> = job.calls.into_iter().map(|call| shard_client.ask(call)).collect();
     let mut answers = Vec::with_capacity(asked.len());
     for answer in asked {

@@ -175,7 +175,7 @@ impl Starter<'_> {
         Ok(())
     }
 
-    /// Configs and the data of objects.
+    /// Starts the sync of configs with ConfigMaps and Secrets.
     fn sync(&mut self, namespaces: &Namespaces) -> io::Result<()> {
         let kinds = [Kind::Configuration, Kind::ConfigMap, Kind::Secret];
         let scopes = scopes(&kinds, &namespaces.scopes());

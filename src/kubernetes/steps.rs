@@ -1,9 +1,8 @@
-//! What is to be done so that a service here is as in Kubernetes: the next calls, from what is here
-//! now. They are asked for again after each step, so nothing has to be remembered in between, and
-//! it does not matter who has begun.
+//! Computes the next calls that make a nacre service match Kubernetes, from its current state. They
+//! are recomputed after each step, so no state is kept in between, and any node can continue.
 //!
-//! Instances are persistent ones: a restart, another active node and a lost API server leave them
-//! as they are.
+//! The instances are persistent, so they survive a restart, a leader change and an API server
+//! outage.
 
 use super::publication::{BY_DISCOVERY, BY_SETTINGS, Instance, Mark, Publication};
 use nacre_proto::naming::Instance as Described;
@@ -17,13 +16,14 @@ use std::collections::BTreeMap;
 /// The next step for one service.
 #[derive(Debug, PartialEq)]
 pub enum Step {
-    /// Everything is as it should be.
+    /// The service is in sync.
     Done,
     Calls(Vec<Call>),
     Impossible(&'static str),
 }
 
-/// What a service with clients' own instances is told. Nacos keeps the two kinds apart.
+/// The error for a service whose instances are registered by clients. Nacos does not mix ephemeral
+/// and persistent instances.
 pub const BY_CLIENTS: &str = "clients register instances of this service themselves; change its \
                               name or group, or exclude it with nacos.io/service-sync";
 
@@ -46,7 +46,7 @@ fn name(key: &ServiceKey) -> Name {
     Name { namespace, group, service }
 }
 
-/// Whether an instance comes from this service of Kubernetes.
+/// Whether an instance was imported from this Kubernetes Service.
 fn is_of(host: &Host, mark: Mark<'_>) -> bool {
     host.pairs().get(mark.key) == Some(mark.of)
 }
@@ -59,7 +59,7 @@ fn is_of_controller(host: &Host, mark: Mark<'_>) -> bool {
         && [BY_DISCOVERY, BY_SETTINGS].into_iter().all(|key| pairs.get(key).is_none())
 }
 
-/// What to do next for a service that is published. `mark` is that of its instances.
+/// The next step for an imported service. `mark` identifies its instances.
 pub fn publish(wanted: &Publication, mark: Mark<'_>, entry: Option<&Entry>) -> Step {
     let Some(key) = key(wanted) else { return Step::Impossible(NameError::MESSAGE) };
     if let Some(step) = prepare(&key, entry, wanted.instances.is_empty()) {
@@ -74,12 +74,12 @@ pub fn publish(wanted: &Publication, mark: Mark<'_>, entry: Option<&Entry>) -> S
     // With the default weight, the controller's instances would get nearly all requests.
     let weight = if has_leftovers { CONTROLLER_WEIGHT } else { 1.0 };
     let mut calls = Vec::new();
-    // What has come is registered first: no list gets shorter than it must.
+    // New instances are registered first, so that no list shrinks more than necessary.
     for ((ip, port), instance) in instances {
         let is_same = match known(ip, *port) {
             // It is an endpoint of this Service, so it is adopted.
             Some(kept) if is_of_controller(&kept.host, mark) => false,
-            // Somebody else's stays as it is.
+            // An instance from another source is left unchanged.
             Some(kept) => !is_of(&kept.host, mark) || is_equal(&kept.host, instance, weight),
             None => false,
         };
@@ -95,7 +95,7 @@ pub fn publish(wanted: &Publication, mark: Mark<'_>, entry: Option<&Entry>) -> S
     }
 }
 
-/// What to do next for a service whose instances are to vanish from here.
+/// The next step for removing a service's imported instances.
 pub fn withdraw(key: &ServiceKey, mark: Mark<'_>, entry: Option<&Entry>) -> Step {
     let calls: Vec<_> = gone(key, mark, entry, &BTreeMap::new()).collect();
     if calls.is_empty() { Step::Done } else { Step::Calls(calls) }
@@ -123,8 +123,8 @@ fn is_equal(host: &Host, instance: &Instance, weight: f64) -> bool {
         && host.weight().total_cmp(&weight).is_eq()
 }
 
-/// One that is not ready is shown to operators only, as Kubernetes does it: with `enabled` alone
-/// clients would get all of them when none is healthy.
+/// An endpoint that is not ready is also disabled, so that only operators see it, as in Kubernetes.
+/// If it stayed enabled, clients would get all instances when none is healthy.
 fn register(key: &ServiceKey, ip: &str, port: i32, instance: &Instance, weight: f64) -> Call {
     let metadata = instance.metadata.iter();
     let metadata = metadata.map(|(key, value)| (key.clone().into(), value.clone().into()));

@@ -48,7 +48,7 @@ pub struct Pass<'a> {
     pub configs: &'a Configs,
     pub shards: &'a ShardCalls,
     pub turn: &'a LeaderTerm,
-    /// The term in which `world` was listed.
+    /// The term in which `objects` was listed.
     pub term: u64,
     pub unix_ms: u64,
     /// Deletions within the window of the mass-deletion guard. The pass adds its own.
@@ -442,8 +442,8 @@ impl Snapshot {
     }
 }
 
-/// The record to store before the key is written. After a crash it tells this node's own write from
-/// a user's edit.
+/// The record to store before the key is written. After a crash it distinguishes this node's own
+/// write from a user's edit.
 fn write_ahead_record(item: &Item) -> Option<Record> {
     let Action::Write { target, .. } = item.action else { return item.record.clone() };
     let record = item.record.clone().unwrap_or_else(|| Record::new(item.seen.cluster, None));

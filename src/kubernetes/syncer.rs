@@ -1,5 +1,5 @@
-//! The thread that keeps configs here and the data of ConfigMaps and Secrets equal, as
-//! `DynamicConfiguration` resources want it.
+//! The thread that syncs configs with the data of ConfigMaps and Secrets, as `DynamicConfiguration`
+//! resources specify.
 
 use super::api::Api;
 use super::api_error::ApiError;
@@ -29,10 +29,10 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
-/// What `nacos-controller` adds to objects, so that it can clean up.
+/// The finalizer that `nacos-controller` adds to objects.
 const FINALIZER: &str = "nacos.io/dc-finalizer";
 
-/// What the thread is made of.
+/// The state of the config sync thread.
 pub struct Syncer {
     pub api: Api,
     pub namespaces: Namespaces,

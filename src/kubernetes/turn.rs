@@ -1,5 +1,5 @@
-//! Which node of the cluster is the active one: the leader of the Raft group. The Raft core says
-//! so; the threads that talk to Kubernetes read it.
+//! Tracks whether this node is the active one, which is the Raft leader. The Raft core sets the
+//! state; the Kubernetes threads read it.
 
 use arc_swap::ArcSwap;
 use nacre_reconcile::ClusterId;

@@ -1,4 +1,4 @@
-//! What is known of a cluster of Kubernetes.
+//! The cached objects of a Kubernetes cluster.
 
 use super::objects::{Configuration, Data, Discovery, Kind, Object, Service, Slice};
 use std::collections::btree_map::Entry;
@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Default)]
 pub struct World {
     objects: BTreeMap<(Kind, String), Object>,
-    /// The slices of each service, which may be there before it.
+    /// The slices of each Service. They may arrive before the Service.
     by_service: BTreeMap<String, BTreeSet<String>>,
 }
 
@@ -66,7 +66,7 @@ impl World {
         from.take_while(move |(key, _)| is_within(key)).map(|(_, object)| object)
     }
 
-    /// Takes a new or changed object. What it concerns is added to `touched`.
+    /// Adds or updates an object, and adds the affected keys to `touched`.
     pub fn put(&mut self, object: Object, touched: &mut BTreeSet<String>) {
         let (kind, key) = (object.kind(), object.metadata().key());
         if self.get(kind, &key) == Some(&object) {
@@ -82,7 +82,7 @@ impl World {
         self.objects.insert((kind, key), object);
     }
 
-    /// Forgets an object.
+    /// Removes an object.
     pub fn remove(&mut self, kind: Kind, key: &str, touched: &mut BTreeSet<String>) {
         let Some(object) = self.objects.remove(&(kind, key.to_owned())) else { return };
         if let Object::Slice(slice) = &object
@@ -97,7 +97,8 @@ impl World {
         self.touch(&object, touched);
     }
 
-    /// What is to be compared again because of an object: services, or configurations.
+    /// Adds the keys that an object's change requires to be reconciled: of Services or of
+    /// configurations.
     fn touch(&self, object: &Object, touched: &mut BTreeSet<String>) {
         let metadata = object.metadata();
         let all_of = |kind| {
@@ -116,7 +117,8 @@ impl World {
         }
     }
 
-    /// Takes a whole list: what is not in it is gone. `scope` is its namespace; `None`: all.
+    /// Replaces a scope with a complete list, removing the objects that it lacks. `scope` is a
+    /// namespace, or `None` for all.
     pub fn replace(
         &mut self,
         (kind, scope): (Kind, Option<&str>),
@@ -162,7 +164,7 @@ mod tests {
         assert_eq!(touched(|all| world.put(slice("a-1", "a", "x"), all)), [""; 0]);
         assert_eq!(touched(|all| world.put(slice("a-1", "a", "y"), all)), ["n/a"]);
         assert_eq!(world.slices("n/a").count(), 1);
-        // It belongs to another one now.
+        // The slice moves to another Service.
         assert_eq!(touched(|all| world.put(slice("a-1", "b", "y"), all)), ["n/a", "n/b"]);
         assert_eq!((world.slices("n/a").count(), world.slices("n/b").count()), (0, 1));
         assert_eq!(touched(|all| world.remove(Kind::Slice, "n/a-1", all)), ["n/b"]);
