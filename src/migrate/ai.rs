@@ -72,7 +72,7 @@ const KINDS: [Kind; 5] = [
     },
 ];
 
-/// What an import leaves behind.
+/// The AI resources that an import does not copy.
 #[derive(Debug, Default)]
 pub struct Remainder {
     /// One line for each resource that has versions which the target lacks.

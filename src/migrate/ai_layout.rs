@@ -91,7 +91,8 @@ pub struct Layout {
     pub deleting: BTreeSet<Id>,
     /// The type and name of each resource, for messages.
     pub titles: BTreeMap<Id, String>,
-    /// By group, and by a whole name or its start. A start is empty or ends with a separator.
+    /// The resource of each group and name or name prefix. A prefix is empty or ends with a
+    /// separator.
     owners: BTreeMap<(String, String), Id>,
 }
 

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 const STORAGE: &str = "/v3/admin/ai/storage";
 
-/// The user is no administrator, or the registry is disabled.
+/// Whether the user is not an administrator, or the registry is disabled.
 pub fn is_unavailable(fault: &Fault) -> bool {
     matches!(fault.status, 403 | 501)
 }
@@ -74,8 +74,8 @@ impl Side {
         Ok(found)
     }
 
-    /// A record or content, in the format of the config API; `null` if it does not exist. `None`
-    /// if the config API has the answer.
+    /// A record or content, in the format of the config API; `null` if it does not exist. `None` if
+    /// it must be read through the config API.
     pub(super) fn internal_detail(&self, name: &Name) -> Result<Option<Value>, Fault> {
         if !is_internal_group(&name.group) {
             return Ok(None);
@@ -199,6 +199,6 @@ fn derive_record(owner: &str, id: &str, index: &Value) -> String {
         "labels": latest.map_or(json!({}), |latest| json!({ "latest": latest })),
         "versions": rows(index, &["versionDetails"]).iter().map(version).collect::<Value>(),
     });
-    // The store looks for the owner and the scope at the start.
+    // The store expects the owner and the scope at the start.
     format!(r#"{{"owner":{},"scope":"PRIVATE",{}"#, json!(owner), &rest.to_string()[1..])
 }

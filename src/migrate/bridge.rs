@@ -86,7 +86,7 @@ impl Bridge<'_> {
     }
 
     /// Reconciles configs and persistent instances once, or in a dry run only compares them.
-    /// Returns the report, and whether the servers are now as the options ask.
+    /// Returns the report, and whether the servers are now in sync as far as the options require.
     ///
     /// # Errors
     /// A server is unreachable, or the state directory cannot be used.
@@ -213,7 +213,7 @@ impl Bridge<'_> {
         self.metrics.map_or(Ok(()), |path| replace(path, &status.metrics()))
     }
 
-    /// Waits for the time of the next round.
+    /// Sleeps until the next round.
     fn rest(&self, began_ms: u64, every_ms: u64) {
         let next = began_ms + every_ms;
         thread::sleep(Duration::from_millis(next.saturating_sub(self.clock.elapsed_ms())));
@@ -233,7 +233,7 @@ fn problems(status: &Status<'_>) -> Vec<String> {
     lines
 }
 
-/// Replaces the file as a whole, so that a reader never sees a part.
+/// Replaces the file atomically, so that a reader never sees a partial one.
 fn replace(path: &Path, text: &str) -> Result<(), StateError> {
     let mut next = path.as_os_str().to_owned();
     next.push(".next");

@@ -1,4 +1,4 @@
-//! Configs of one side: lists, contents, gray releases, former versions; and publishing.
+//! Config operations on one server: listing, reading, gray releases, history and publishing.
 
 use super::ai_storage::is_unavailable;
 use super::http::{Fault, Method, NO_CONTENT_MD5, Pair};
@@ -11,7 +11,7 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// Configs on one page of a list. A page that is too large for one answer is asked for in halves.
+/// Configs per list page. If a response is too large, the page size is halved.
 pub const PAGE_ROWS: usize = 200;
 
 pub const LIST: Paths<'_> = Paths { first: "/v1/cs/configs", third: "/v3/admin/cs/config/list" };
@@ -20,8 +20,8 @@ const BETA: Paths<'_> = Paths { first: "/v1/cs/configs", third: "/v3/admin/cs/co
 const HISTORY: Paths<'_> = Paths { first: "/v1/cs/history", third: "/v3/admin/cs/history/list" };
 const FORMER: Paths<'_> = Paths { first: "/v1/cs/history", third: "/v3/admin/cs/history" };
 
-/// The publisher of the former versions that an import replays. A config whose current version has
-/// it is incomplete: the next import continues it, and the bridge never copies it.
+/// The publisher of the previous versions that an import replays. A config whose current version
+/// has this publisher is incomplete: the next import resumes it, and the bridge never copies it.
 pub const REPLAY_USER: &str = "nacre-import-history";
 
 /// The namespace pattern that lists the configs of all namespaces.
@@ -50,7 +50,7 @@ impl fmt::Display for Name {
     }
 }
 
-/// Which configs a list has.
+/// Which configs a listing includes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Listing {
     Visible,
@@ -64,9 +64,9 @@ pub struct Row {
     pub name: Name,
     /// The row's id in the server's store; empty for a file.
     pub id: String,
-    /// Of the stored form.
+    /// MD5 of the stored form.
     pub md5: Md5,
-    /// `None` if the list does not tell it, as that of 1.x.
+    /// `None` if the listing omits the type, as in 1.x.
     pub kind: Option<String>,
 }
 
@@ -83,7 +83,7 @@ pub struct Config {
     pub effect: String,
     pub schema: String,
     pub encrypted_data_key: String,
-    /// Who published it.
+    /// The publishing user.
     pub user: String,
     /// The md5 column, which a conditional write must name; it is stale after an SQL edit. `None`
     /// for a config from a file.
@@ -171,11 +171,11 @@ fn id(row: &Value) -> String {
     row["id"].as_str().map_or_else(|| row["id"].to_string(), str::to_owned)
 }
 
-/// Types of configs.
+/// Valid config types.
 pub const KINDS: [&str; 8] = [TEXT, "json", "xml", "yaml", "html", "properties", "toml", "unset"];
 const TEXT: &str = "text";
 
-/// The type of a config as both sides store it; `text` is that of the others.
+/// Normalizes a config type as both servers store it; unknown types become `text`.
 fn kind(given: &str) -> &'static str {
     KINDS.into_iter().find(|kind| kind.eq_ignore_ascii_case(given.trim())).unwrap_or(TEXT)
 }
@@ -194,10 +194,10 @@ impl Side {
         self.is_nacre() || self.generation == Generation::First
     }
 
-    /// Calls `page` with the configs of a namespace, page after page, and how many there are.
+    /// Calls `page` with each page of a namespace's configs and the total count.
     ///
     /// # Errors
-    /// The server does not answer, or `page` has an error.
+    /// The server is unreachable, or `page` fails.
     pub fn each_config<E: From<Fault>>(
         &self,
         namespace: &str,
@@ -241,7 +241,7 @@ impl Side {
         Ok(())
     }
 
-    /// One page of configs, and how many there are in the namespace.
+    /// One page of configs, and the namespace's total count.
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
@@ -285,8 +285,8 @@ impl Side {
                 group: text(value, &["groupName", "group"]),
                 data_id: text(value, &["dataId"]),
             };
-            // 1.x and 2.x list the content, decrypted, and no md5. Without a usable one of both, a
-            // row costs a request.
+            // 1.x and 2.x list the decrypted content and no md5. If neither is usable, the row
+            // costs an extra request.
             let content = value["content"].as_str().filter(|_| !may_be_encrypted(&name));
             let md5 = match content.map(Md5::of).or(value["md5"].as_str().and_then(Md5::parse)) {
                 Some(md5) => md5,
@@ -344,7 +344,7 @@ impl Side {
         [("dataId", &*name.data_id), self.group(&name.group), self.tenant(&name.namespace)]
     }
 
-    /// A config with everything that belongs to it; `None` if there is none.
+    /// A config with its attributes; `None` if it does not exist.
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
@@ -371,7 +371,7 @@ impl Side {
         found(self.get(ONE, &pairs))
     }
 
-    /// The release of a config for some addresses, and these.
+    /// The beta release of a config and its client addresses.
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
@@ -411,7 +411,7 @@ impl Side {
     /// condition. Without `user` the server records the one that is logged in.
     ///
     /// # Errors
-    /// See [`super::http::Http::json`]; the server refuses it.
+    /// See [`super::http::Http::json`]; the server rejects the config.
     pub fn publish(
         &self,
         name: &Name,
@@ -517,7 +517,7 @@ impl Side {
         found(self.get(FORMER, &pairs))
     }
 
-    /// Up to `most` contents that a config had before, oldest first.
+    /// Up to `limit` previous versions of a config, oldest first.
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
@@ -525,7 +525,7 @@ impl Side {
         let page = self.history(name, most)?;
         let mut former = Vec::new();
         for row in rows(&page, &["pageItems"]).iter().rev() {
-            // The entry of an insert has the new content, that of a change the replaced one.
+            // An insert row has the new content; an update row has the replaced content.
             let operation = text(row, &["opType"]);
             if operation.trim() == "I" || text(row, &["publishType"]) == "gray" {
                 continue;
@@ -545,7 +545,7 @@ impl Side {
     }
 }
 
-/// What was asked for, unless there is none.
+/// Maps a null or not-found response to `None`.
 fn found(answered: Result<Value, Fault>) -> Result<Option<Value>, Fault> {
     match answered {
         Ok(Value::Null) => Ok(None),

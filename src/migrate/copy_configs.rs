@@ -15,24 +15,24 @@ use std::collections::BTreeSet;
 use std::thread;
 use std::time::Duration;
 
-/// What happens to configs and services that the target has with other content.
+/// How to handle configs and services that exist on the target with different content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Policy {
-    /// Nothing at all is written if there is one.
+    /// Write nothing if there is any conflict.
     Abort,
     Skip,
     Overwrite,
 }
 
-/// Names that are listed of each kind; the others are only counted.
+/// Maximum names listed per category; the rest are only counted.
 pub const NAMED_MAX: usize = 20;
 
 pub const STOPPED: &str = "stopped by a signal; run the import again to continue";
 
-/// Pauses before a request is sent again, while a server does not answer.
+/// Retry delays while a server is unavailable.
 const RETRIES_MS: [u64; 5] = [100, 500, 2_000, 5_000, 10_000];
 
-/// How the configs of both sides compare.
+/// The result of comparing the configs of both servers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Tally {
     pub equal: u64,
@@ -40,15 +40,15 @@ pub struct Tally {
     pub differing: u64,
     /// Configs that only the target has.
     pub only_there: u64,
-    /// The first of those that differ.
+    /// The names of the first differing configs.
     pub named: Vec<String>,
     /// Beta releases that the target has with other content or addresses.
     pub differing_betas: u64,
     /// The configs and beta releases of the source.
     pub items: Vec<Item>,
-    /// Those of them that the target lacks.
+    /// The `items` that the target lacks.
     pub absent: Vec<Item>,
-    /// Those that cannot be compared, with the reason.
+    /// Configs that cannot be compared, with the reason.
     pub failures: Vec<String>,
 }
 
@@ -97,12 +97,12 @@ struct Comparison {
     beta: Option<State>,
 }
 
-/// What was done.
+/// Counts of copied and rejected configs.
 #[derive(Debug, Default)]
 pub struct Copied {
     pub configs: u64,
     pub betas: u64,
-    /// What the target refuses, with the reason; the first ones.
+    /// The first configs that the target rejected, with the reason.
     pub refused: Vec<String>,
     pub refusals: u64,
 }
@@ -112,9 +112,9 @@ pub struct Copier<'a> {
     pub source: &'a Source,
     pub target: &'a Side,
     pub policy: Policy,
-    /// Requests at a time.
+    /// Maximum concurrent requests.
     pub jobs: usize,
-    /// Former versions to copy of each config.
+    /// Previous versions to copy per config.
     pub history: usize,
     /// Configs that have only a beta release; no list has them.
     pub beta_only: &'a [Name],
@@ -124,7 +124,7 @@ pub struct Copier<'a> {
     pub ai: &'a Resources,
     /// Where replaced content is logged, if the directory is usable.
     pub state: Option<&'a StateDirectory>,
-    /// Whether a signal has asked to stop. A config that was begun is finished.
+    /// Whether a stop signal was received. A config in progress is finished first.
     pub is_stopped: &'a (dyn Fn() -> bool + Sync),
 }
 
@@ -151,7 +151,7 @@ pub fn log_write(
     logged.unwrap_or(Ok(())).map_err(|error| Fault::rejected(error.to_string()))
 }
 
-/// What became of one config.
+/// What was copied for one config.
 #[derive(Debug, Clone, Copy, Default)]
 struct Done {
     copied: bool,
@@ -214,8 +214,8 @@ impl Copier<'_> {
         Ok(Tally { only_there, ..tally })
     }
 
-    /// Corrects what the lists say: they lack most attributes, and do not show an interrupted
-    /// replay.
+    /// Corrects the state derived from the listings, which lack most attributes and do not show an
+    /// interrupted replay.
     fn formal_state(&self, name: &Name, listed: State) -> Result<State, Fault> {
         if listed == State::Missing {
             return Ok(listed);
@@ -259,11 +259,10 @@ impl Copier<'_> {
         Ok(Some(Beta { config, addresses, there, state }))
     }
 
-    /// Copies what the policy says. Running it again goes on where it has ended, since what is
-    /// equal is not copied.
+    /// Copies configs according to the policy. A rerun resumes, because equal configs are skipped.
     ///
     /// # Errors
-    /// A server does not answer, also after a while, or a signal has stopped the import.
+    /// A server is still unreachable after retries, or a signal has stopped the import.
     pub fn copy(
         &self,
         namespace: &str,
@@ -337,7 +336,8 @@ impl Copier<'_> {
             }
             (_, Some(side)) if self.history > 0 => {
                 let mut former = side.former(name, self.history)?;
-                // A bridge would take a version with the current content for the end of the replay.
+                // A bridge would mistake a version with the current content for the end of the
+                // replay.
                 former.retain(|it| it.md5() != config.md5());
                 let replayed = former.iter().rposition(|it| Some(it.md5()) == replaces);
                 for version in &former[replayed.map_or(0, |at| at + 1)..] {
@@ -357,7 +357,7 @@ impl Copier<'_> {
         Ok(true)
     }
 
-    /// Tries again while a server does not answer: a restart or a full queue takes a moment.
+    /// Retries on transient errors, such as a server restart or a full queue.
     pub fn patiently<T>(&self, work: impl Fn() -> Result<T, Fault>) -> Result<T, Fault> {
         for pause in RETRIES_MS {
             match work() {

@@ -1,5 +1,5 @@
-//! Compares persistent instances and settings of services, and copies those that are missing or
-//! differ. Ephemeral instances are no part of it: their clients register them, or the bridge does.
+//! Compares persistent instances and service settings, and copies those that are missing or differ.
+//! Ephemeral instances are excluded: their clients or the bridge register them.
 
 use super::copy_ai::Resources;
 use super::copy_configs::{NAMED_MAX, Policy, log_write};
@@ -16,24 +16,24 @@ use std::collections::BTreeSet;
 /// Services whose data are in memory at a time.
 const CHUNK: usize = 200;
 
-/// How the services of both sides compare.
+/// The result of comparing the services of both servers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Tally {
     /// Services with persistent instances or settings, by state.
     pub equal: u64,
     pub missing: u64,
     pub differing: u64,
-    /// Persistent instances of these.
+    /// Persistent instances of those services.
     pub instances: u64,
-    /// Instances that live with their clients.
+    /// Ephemeral instances.
     pub ephemeral: u64,
-    /// Those of them that are offline or have a weight.
+    /// Ephemeral instances that are offline or have a non-default weight.
     pub overridden: u64,
     /// The persistent instances of the source.
     pub items: Vec<Item>,
-    /// Those of them that the target lacks.
+    /// The `items` that the target lacks.
     pub absent: Vec<Item>,
-    /// The first of those that differ.
+    /// The names of the first differing services.
     pub named: Vec<String>,
 }
 
@@ -82,7 +82,7 @@ fn persistent(service: &Service) -> impl Iterator<Item = &Instance> {
     service.instances.iter().filter(|instance| !instance.ephemeral)
 }
 
-/// Whether there is anything that the server would still have if all clients left.
+/// Whether the service has persistent state: settings or persistent instances.
 fn is_stored(service: &Service) -> bool {
     service.has_settings() || persistent(service).next().is_some()
 }
@@ -92,7 +92,7 @@ fn has_same_settings(service: &Service, there: &Service) -> bool {
         && service.clusters.iter().all(|cluster| *cluster == there.cluster(&cluster.name))
 }
 
-/// Whether the same persistent instance is there.
+/// Whether `existing` has an equal persistent instance.
 fn is_there(instance: &Instance, there: &Service) -> bool {
     counterpart(instance, there).is_some_and(|other| other.has_values_of(instance))
 }
@@ -144,8 +144,8 @@ pub struct Writer<'a> {
     pub excluded: &'a BTreeSet<Item>,
 }
 
-/// Compares the services of a namespace, and copies them if there is a `writer`.
-/// Returns what was refused as well.
+/// Compares the services of a namespace, and copies them if there is a `writer`. Also returns the
+/// rejected services.
 ///
 /// # Errors
 /// A server does not answer.
@@ -164,7 +164,7 @@ pub fn services(
         let done = parallel::each(names, jobs, |name| one(source, target, name, writer));
         for (name, done) in names.iter().zip(done) {
             match done {
-                // It has gone since it was listed.
+                // It was removed after it was listed.
                 Ok(None) => {}
                 Ok(Some((service, there))) => tally.count(&service, there.as_ref()),
                 Err(fault) if fault.may_pass() => return Err(fault),
@@ -175,7 +175,8 @@ pub fn services(
     Ok((tally, refused))
 }
 
-/// Returns the service on the source, and as it was on the target.
+/// Compares one service, and copies it if there is a `writer`. Returns the source's service and the
+/// target's previous one.
 pub fn one(
     source: &Side,
     target: &Side,
@@ -209,8 +210,8 @@ pub fn one(
     Ok(Some((service, there)))
 }
 
-/// Copies the settings of a service and its clusters. Call it before instances are registered, so
-/// that their first health check is the right one.
+/// Copies the settings of a service and its clusters. Call it before registering instances, so that
+/// their first health check uses these settings.
 ///
 /// # Errors
 /// A request fails.

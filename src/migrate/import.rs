@@ -1,4 +1,4 @@
-//! `nacre import`: shows what will come, copies it, and compares both sides.
+//! `nacre import`: prints the plan, copies the data, and compares both servers.
 
 use super::ai;
 use super::configs::Name;
@@ -21,17 +21,17 @@ use std::fmt::Write;
 #[derive(Debug, Clone)]
 pub struct Choices {
     pub policy: Policy,
-    /// Only show what would come.
+    /// Only print the plan.
     pub dry_run: bool,
     /// Only these namespaces; all if empty.
     pub namespaces: Vec<String>,
-    /// Requests at a time.
+    /// Maximum concurrent requests.
     pub jobs: usize,
-    /// Former versions of each config.
+    /// Previous versions to copy per config.
     pub history: usize,
     /// Configs that have only a beta release.
     pub beta_only: Vec<Name>,
-    /// Deletions beyond which nothing is written.
+    /// If more deletions are planned, nothing is written.
     pub deletions_max: usize,
 }
 
@@ -40,27 +40,27 @@ pub struct Import<'a> {
     pub source: &'a Source,
     pub target: &'a Side,
     pub choices: &'a Choices,
-    /// The new node's data directory, which takes hashes of passwords.
+    /// The new node's data directory, which is needed to import password hashes.
     pub node: Option<Node>,
     /// `None` for a file, or if no directory is usable.
     pub state: Option<&'a StateDirectory>,
-    /// Whether a signal has asked to stop.
+    /// Whether a stop signal was received.
     pub is_stopped: &'a (dyn Fn() -> bool + Sync),
     pub clock: Epoch,
 }
 
-/// What both sides have, before anything is written.
+/// The comparison of both servers before anything is written.
 #[derive(Default)]
 pub struct Plan {
     namespaces: Vec<Namespace>,
-    /// Those that the target does not have.
+    /// The `namespaces` that the target lacks.
     new: Vec<Namespace>,
     configs: copy_configs::Tally,
     services: copy_services::Tally,
     people: People,
     /// The AI resources of each of `namespaces`.
     ai: BTreeMap<String, Resources>,
-    /// What will not come, and what to do instead.
+    /// What cannot be imported, and what to do instead.
     cannot: Vec<String>,
     /// AI resources that the target lacks and no import can copy. The import is incomplete then.
     ai_missing: Vec<String>,
@@ -69,9 +69,9 @@ pub struct Plan {
     warnings: Vec<String>,
     /// What this and earlier imports have seen on the source, and the target may still have.
     imported: Imported,
-    /// Those of them that the source no longer has, and the target has.
+    /// Imported items that the source no longer has but the target still has.
     removed: Vec<Item>,
-    /// Those of them that the source still has, and that were deleted on the target.
+    /// Imported items that the source still has but that were deleted on the target.
     deleted: BTreeSet<Item>,
     /// Those of `deleted` that the policy does not copy again.
     excluded: BTreeSet<Item>,
@@ -80,7 +80,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Whether something is there with other content, or was removed on one side.
+    /// Whether any item differs on the target or was removed on one side.
     pub fn conflicts(&self) -> bool {
         self.configs.differing + self.configs.differing_betas + self.services.differing > 0
             || !self.removed.is_empty()
@@ -109,7 +109,7 @@ impl Import<'_> {
     /// Compares both sides.
     ///
     /// # Errors
-    /// A server does not answer, or does not tell this user.
+    /// A server is unreachable or denies this user access.
     pub fn plan(&self) -> Result<Plan, Fault> {
         self.check_distinct()?;
         let mut plan = Plan::default();
@@ -177,8 +177,8 @@ impl Import<'_> {
         Ok((configs, services, failures))
     }
 
-    /// Finds what earlier imports have seen on the source and is gone there. `people` has the
-    /// users, roles and permissions of the source and the target, if both list them.
+    /// Finds items that earlier imports saw on the source and that it no longer has. `accounts` has
+    /// the users, roles and permissions of the source and the target, if both list them.
     fn plan_removals(
         &self,
         source: &Side,
@@ -397,7 +397,7 @@ impl Import<'_> {
             Source::File(file) => return Ok(vec![named(&file.namespace)]),
         };
         let (mut found, wanted) = (side.namespaces()?, &self.choices.namespaces);
-        // Clients may use a namespace that nobody has created.
+        // Clients may use a namespace that was never created.
         let mut used = side.service_namespaces()?;
         used.extend(side.config_namespaces()?);
         used.extend(self.choices.beta_only.iter().map(|name| name.namespace.clone()));
@@ -438,11 +438,11 @@ impl Import<'_> {
         }
     }
 
-    /// Copies what the plan says, and compares both sides again. Returns the report, and whether
-    /// the target has everything.
+    /// Executes the plan and compares both servers again. Returns the report, and whether the
+    /// target has everything.
     ///
     /// # Errors
-    /// A server does not answer. Running the import again goes on from there.
+    /// A server is unreachable. Running the import again resumes it.
     pub fn run(&self, plan: &Plan) -> Result<(String, bool), Fault> {
         self.save(&plan.imported)?;
         let mut refused = Vec::new();
@@ -501,8 +501,8 @@ impl Import<'_> {
         Ok((text, is_complete && refusals == 0 && !is_kept && !plan.has_failures()))
     }
 
-    /// Compares both sides by md5 and writes down how they differ. Returns whether the target has
-    /// everything, and the configs and instances that it lacks.
+    /// Compares both servers by md5 and appends the differences to `text`. Returns whether the
+    /// target has everything, and the configs and instances that it lacks.
     fn compare(&self, plan: &Plan, text: &mut String) -> Result<(bool, BTreeSet<Item>), Fault> {
         let mut configs = copy_configs::Tally::default();
         let mut services = copy_services::Tally::default();
@@ -532,7 +532,7 @@ impl Import<'_> {
         Ok((lacks == 0 && failures.is_empty(), absent))
     }
 
-    /// The plan for people.
+    /// Formats the plan for display.
     pub fn shown(&self, plan: &Plan) -> String {
         let from = match self.source {
             Source::Server(side) => {

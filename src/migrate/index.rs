@@ -1,4 +1,4 @@
-//! What a server has, small enough to be in memory: 40 bytes for each config of one namespace.
+//! A compact in-memory index of a server's configs: 40 bytes per config of one namespace.
 
 use super::configs::{KINDS, Listing, Name};
 use super::http::Fault;
@@ -6,7 +6,7 @@ use super::side::Side;
 use nacre_shards::config::md5::Md5;
 use std::collections::HashMap;
 
-/// Configs of one namespace: 400 MB of memory.
+/// Maximum configs per namespace: 400 MB of memory.
 const CONFIGS_MAX: usize = 10_000_000;
 
 /// The fingerprints of the configs of a namespace.
@@ -25,7 +25,7 @@ impl Index {
     /// Lists the configs of a namespace.
     ///
     /// # Errors
-    /// The server does not answer; there are more than [`CONFIGS_MAX`].
+    /// The server is unreachable, or has more than [`CONFIGS_MAX`] configs.
     pub fn of(side: &Side, namespace: &str) -> Result<Self, Fault> {
         let mut index = Self::default();
         side.each_config(namespace, Listing::WithInternal, &mut |rows, _| {
@@ -42,8 +42,8 @@ impl Index {
         Ok(index)
     }
 
-    /// Compares a config, and forgets the one it was compared with: what is left at the end is
-    /// only here. A `kind` that is not known is equal to any.
+    /// Compares a config and removes its entry, so the remaining entries exist only on the indexed
+    /// server. An unknown `kind` matches any type.
     pub fn take(&mut self, name: &Name, md5: Md5, kind: Option<&str>) -> State {
         let Some(known) = self.0.remove(&key(name)) else { return State::Missing };
         let is_equal = match kind {
@@ -62,7 +62,7 @@ fn key(name: &Name) -> [u8; 16] {
     Md5::of(&format!("{}\0{}", name.group, name.data_id)).0
 }
 
-/// Content and type in one.
+/// Combines content hash and type.
 fn print(md5: Md5, kind: &str) -> [u8; 16] {
     let mut print = md5.0;
     for (into, from) in print.iter_mut().zip(Md5::of(kind).0) {

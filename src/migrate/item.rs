@@ -1,4 +1,4 @@
-//! The names of the stored things that are migrated.
+//! Identifiers of the stored items that are migrated.
 
 use super::configs::Name;
 use super::services::{Place, ServiceName};

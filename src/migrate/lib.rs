@@ -1,5 +1,5 @@
-//! Moving from a running Nacos: `nacre import` copies what is stored, `nacre bridge` keeps both
-//! servers equal while clients move.
+//! Migration from a running Nacos: `nacre import` copies stored data, `nacre bridge` keeps both
+//! servers in sync while clients move.
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 

@@ -1,11 +1,11 @@
-//! How far a long command is, as a line every few seconds.
+//! Progress reporting for long commands: one line every few seconds.
 
 use nacre_runtime::clock::Epoch;
 
 /// Time between two lines.
 const LINE_EVERY_MS: u64 = 2_000;
 
-/// Counts what is done and writes lines to standard error.
+/// Counts completed items and reports to standard error.
 pub struct Progress {
     clock: Epoch,
     what: &'static str,
@@ -21,7 +21,7 @@ impl Progress {
         Self { clock, what, total, done: 0, began_ms: now, told_ms: now }
     }
 
-    /// Counts more, and writes a line if it is time for one.
+    /// Adds completed items, and prints a line if one is due.
     pub fn add(&mut self, more: u64) {
         self.done += more;
         let now = self.clock.elapsed_ms();
@@ -31,7 +31,7 @@ impl Progress {
         }
     }
 
-    /// The last line: how many, how fast.
+    /// The final line, with count and rate.
     pub fn end(&self) -> String {
         self.line(self.clock.elapsed_ms())
     }

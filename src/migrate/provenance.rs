@@ -1,4 +1,4 @@
-//! Who has set the values of an instance, and writes that keep a client's values apart from an
+//! The origin of an instance's values, and writes that keep a client's values separate from an
 //! operator's.
 //!
 //! A server lists an instance as its registration with the operator's override applied. Only nacre
@@ -15,7 +15,7 @@ use std::time::Duration;
 
 const PROVENANCE: &str = "/v3/admin/ns/instance/provenance";
 
-/// Nacos 2.2 and later have it.
+/// Available since Nacos 2.2.
 const CLIENT: Paths<'_> = Paths { first: "/v2/ns/client", third: "/v3/admin/ns/client" };
 
 const OVERRIDE: Paths<'_> = Paths { first: "/v1/ns/instance", third: "/v3/admin/ns/instance" };
@@ -28,7 +28,7 @@ const OVERRIDE_METADATA: Paths<'_> = Paths {
 const LIST_POLL: Duration = Duration::from_millis(200);
 const LIST_POLLS_MAX: usize = 15;
 
-/// The values that an operator has set; they outlast a new registration.
+/// Values set by an operator; they survive re-registration.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Override {
     pub weight: Option<f64>,
@@ -166,10 +166,10 @@ impl Side {
     }
 
     /// Registers a persistent instance with its operator's override, and waits until it is listed.
-    /// Another override that hides its values is replaced only if `is_forced`.
+    /// A conflicting override is replaced only if `is_forced`.
     ///
     /// # Errors
-    /// Such an override stays, or a request fails.
+    /// A conflicting override remains, or a request fails.
     pub fn replace_persistent(
         &self,
         name: &ServiceName,
@@ -195,7 +195,7 @@ impl Side {
         self.poll_persistent(name, &place, &|it| it.is_some_and(is_listed)).map(drop)
     }
 
-    /// Reads a persistent instance until the list shows a write, or has had time to.
+    /// Polls a persistent instance until the list reflects a write, or the attempts run out.
     ///
     /// # Errors
     /// See [`super::http::Http::json`].

@@ -1,5 +1,6 @@
-//! Items that an earlier import saw on the source and that are gone there: revoked permissions,
-//! stopped betas, removed instances. What only the target ever had is never touched.
+//! Items that an earlier import saw on the source and that have since been removed there: revoked
+//! permissions, stopped betas, deregistered instances. Items that only ever existed on the target
+//! are never touched.
 
 use super::copy_configs::log_write;
 use super::http::{Fault, Method};
@@ -10,8 +11,8 @@ use super::state::StateDirectory;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-/// Whether the source and the target have each item. It is read by itself, since a paged list can
-/// skip a row. `people` has the users, roles and permissions of both.
+/// Whether the source and the target have each item. Items are read individually, because a paged
+/// list can skip a row. `accounts` has the users, roles and permissions of both.
 pub fn locate(
     sides: [&Side; 2],
     people: Option<&[BTreeSet<Item>; 2]>,

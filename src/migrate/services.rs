@@ -1,4 +1,4 @@
-//! Services and instances of one side: lists, settings, registration, heartbeats.
+//! Service and instance operations on one server: listing, settings, registration, heartbeats.
 
 use super::http::{Fault, Method, Pair};
 use super::provenance::Override;
@@ -19,16 +19,16 @@ const INSTANCES: Paths<'_> =
 const SERVICE: Paths<'_> = Paths { first: "/v1/ns/service", third: "/v3/admin/ns/service" };
 const CLUSTER: Paths<'_> = Paths { first: "/v1/ns/cluster", third: "/v3/admin/ns/cluster" };
 
-/// What clients without gRPC use.
+/// The endpoint that HTTP clients use.
 const INSTANCE: Paths<'_> = Paths { first: "/v1/ns/instance", third: "/v3/client/ns/instance" };
 
-/// All instances of a service in one list; Nacos 2.3 and later 2.x have it.
+/// Lists all instances of a service; available in Nacos 2.x since 2.3.
 const CATALOG_V2: Paths<'_> = Paths { first: "/v2/ns/catalog/instances", ..INSTANCES };
 
-/// Services on one page that has their instances as well.
+/// Services per page when their instances are included.
 const WHOLE_PAGE_ROWS: usize = 100;
 
-/// The codes of an answer to a heartbeat of an instance that the server does not have.
+/// Response codes for a heartbeat of an unregistered instance.
 const UNKNOWN_INSTANCE: [i64; 2] = [20_404, 21_003];
 
 pub type Metadata = BTreeMap<String, String>;
@@ -42,7 +42,7 @@ pub struct ServiceName {
 }
 
 impl ServiceName {
-    /// As 1.x writes it in one parameter.
+    /// The `group@@service` form that 1.x uses in a single parameter.
     pub fn grouped(&self) -> String {
         format!("{}@@{}", self.group, self.service)
     }
@@ -77,7 +77,7 @@ pub struct Instance {
     pub last_beat: Option<u64>,
 }
 
-/// What tells instances of one service apart.
+/// Identifies an instance within a service: IP, port and cluster.
 pub type Place = (String, u64, String);
 
 impl Instance {
@@ -101,19 +101,20 @@ impl Instance {
         (self.ip.clone(), self.port, self.cluster.clone())
     }
 
-    /// Whether all that is copied is equal. Each server runs the health checks itself.
+    /// Whether all copied values are equal. Each server runs its own health checks.
     pub fn has_values_of(&self, other: &Self) -> bool {
         (self.weight, self.enabled, &self.metadata, self.is_marked_down)
             == (other.weight, other.enabled, &other.metadata, other.is_marked_down)
     }
 
-    /// Whether it is offline or has a weight. A list does not show who set that.
+    /// Whether it is offline or has a non-default weight. A listing does not show whether the
+    /// client or an operator set that.
     pub fn may_be_overridden(&self) -> bool {
         !self.enabled || self.weight != 1.0
     }
 }
 
-/// The instances of a cluster of a service, and how they are checked.
+/// A cluster of a service and its health check settings.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Cluster {
     pub name: String,
@@ -124,7 +125,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// As a cluster is before anybody sets anything.
+    /// A cluster with default settings.
     pub fn new(name: &str) -> Self {
         Self {
             name: name.to_owned(),
@@ -144,7 +145,7 @@ pub struct Service {
     pub metadata: Metadata,
     pub selector: Value,
     pub clusters: Vec<Cluster>,
-    /// Persistent ones, and those that clients keep alive.
+    /// Both persistent and ephemeral instances.
     pub instances: Vec<Instance>,
 }
 
@@ -168,7 +169,7 @@ impl Service {
         Instance { is_marked_down, ..instance }
     }
 
-    /// Whether somebody has set anything.
+    /// Whether any setting differs from its default.
     pub fn has_settings(&self) -> bool {
         let is_set = |cluster: &Cluster| *cluster != Cluster::new(&cluster.name);
         self.protect_threshold != 0.0
@@ -178,7 +179,7 @@ impl Service {
     }
 }
 
-/// The port of health checks that nobody has set.
+/// The default health check port.
 const DEFAULT_PORT: u64 = 80;
 
 fn metadata(value: &Value) -> Metadata {
@@ -189,7 +190,7 @@ fn metadata(value: &Value) -> Metadata {
     value.as_object().into_iter().flatten().map(pair).collect()
 }
 
-/// Without the members that say nothing; versions have different ones of these.
+/// Drops empty members and `contextType`, which vary between versions.
 fn said(value: &Value) -> Value {
     let Value::Object(members) = value else { return Value::Null };
     let says = |value: &Value| !value.is_null() && value != "" && *value != json!({});
@@ -244,7 +245,7 @@ impl Side {
     /// # Errors
     /// See [`super::http::Http::json`].
     pub fn service(&self, name: &ServiceName) -> Result<Option<Service>, Fault> {
-        // nacre's list of instances shows all as healthy below the protection threshold.
+        // nacre's instance list reports all instances as healthy below the protection threshold.
         let is_whole = self.is_nacre() && self.generation == Generation::Third;
         let Some(mut service) = self.service_detail(name, is_whole)? else { return Ok(None) };
         let mut listed = std::mem::take(&mut service.instances);
@@ -288,7 +289,7 @@ impl Side {
         }))
     }
 
-    /// All instances of a cluster or of the service, with those that are turned off.
+    /// All instances of a cluster or of the service, including disabled ones.
     fn instances_of(
         &self,
         name: &ServiceName,
@@ -305,7 +306,7 @@ impl Side {
                 Err(fault) if is_unknown(&fault) => break,
                 page => page?,
             };
-            // 3.x has a list without pages here.
+            // 3.x returns an unpaged list here.
             let is_whole = page.is_array();
             let rows =
                 page.as_array().map_or_else(|| rows(&page, &["list", "instances"]), Vec::as_slice);
@@ -318,7 +319,7 @@ impl Side {
         Ok(found)
     }
 
-    /// Creates a service, or gives an existing one these settings.
+    /// Creates a service, or updates the settings of an existing one.
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
@@ -338,7 +339,7 @@ impl Side {
         self.http.text(method, SERVICE.of(self.generation), &pairs, &[]).map(drop)
     }
 
-    /// Sets how the instances of a cluster are checked.
+    /// Sets a cluster's health check settings.
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
@@ -369,8 +370,8 @@ impl Side {
         Ok(self.service(name)?.map(|service| service.instances).unwrap_or_default())
     }
 
-    /// The instances of all services of a namespace, which only 3.x tells at once. One that appears
-    /// or vanishes meanwhile may make another one miss.
+    /// The instances of all services of a namespace; only 3.x can list them in bulk. A service that
+    /// is added or removed during paging may cause another one to be skipped.
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
@@ -404,7 +405,7 @@ impl Side {
         Ok(shown)
     }
 
-    /// Registers an instance; one that is there is replaced.
+    /// Registers an instance, replacing an existing one.
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
@@ -460,14 +461,14 @@ impl Side {
     fn change_instance(&self, method: Method, pairs: &[Pair<'_>]) -> Result<(), Fault> {
         let path = INSTANCE.of(self.generation);
         match self.generation {
-            // The answer is `ok`, without an envelope.
+            // The response is `ok`, without an envelope.
             Generation::First => self.http.text(method, path, pairs, &[]).map(drop),
             Generation::Third => self.http.json(method, path, pairs, &[]).map(drop),
         }
     }
 
-    /// Sends a heartbeat. Returns whether the server has the instance: one that has restarted may
-    /// still show it, and know nothing of its heartbeats.
+    /// Sends a heartbeat. Returns whether the server knows the instance: a restarted server may
+    /// still list it without tracking its heartbeats.
     ///
     /// # Errors
     /// See [`super::http::Http::json`].

@@ -1,4 +1,4 @@
-//! One of the two servers: which generation of the HTTP API it has, and its namespaces.
+//! One of the two servers: its HTTP API generation and its namespaces.
 
 use super::http::{Fault, Http, Method, Pair};
 use nacre_reconcile::ClusterId;
@@ -16,7 +16,7 @@ const STATE: Paths<'static> =
 const METRICS: Paths<'static> =
     Paths { first: "/v1/ns/operator/metrics", third: "/v3/admin/ns/ops/metrics" };
 
-/// Which paths a server has.
+/// The HTTP API generation of a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Generation {
     /// 1.x and 2.x: `/v1`.
@@ -25,13 +25,13 @@ pub enum Generation {
     Third,
 }
 
-/// A server, asked in its own language.
+/// A client for one server, using that server's API generation.
 pub struct Side {
     pub http: Http,
     pub generation: Generation,
     /// `Nacos` or `nacre`.
     pub product: &'static str,
-    /// The version that the server gives.
+    /// The version that the server reports.
     pub version: String,
     /// Whether clients must authenticate.
     pub requires_login: bool,
@@ -45,15 +45,15 @@ pub struct Namespace {
     pub id: String,
     pub name: String,
     pub description: String,
-    /// Configs in it, as the list of namespaces says.
+    /// The config count from the namespace list.
     pub configs: u64,
 }
 
 impl Side {
-    /// Finds out which paths the server has, and logs in.
+    /// Detects the server's API generation, and logs in.
     ///
     /// # Errors
-    /// It is not reached, is no Nacos, or refuses the login.
+    /// The server is unreachable, is not Nacos-compatible, or rejects the login.
     pub fn find(http: Http) -> Result<Self, Fault> {
         let third = http.json(Method::Get, STATE.third, &[], &[]);
         let (generation, state) = match third {
@@ -120,7 +120,7 @@ impl Side {
         Ok(used.map(|(id, _)| id.clone()).collect())
     }
 
-    /// Asks with the path of the server's generation.
+    /// Sends a GET request to the path for the server's generation.
     ///
     /// # Errors
     /// See [`Http::json`].
@@ -149,7 +149,7 @@ impl Side {
     pub fn is_ready(&self) -> bool {
         match self.generation {
             Generation::First => self.get(METRICS, &[]).is_ok_and(|state| state["status"] == "UP"),
-            // The status is 200 also while it starts; the code in the body is not.
+            // The HTTP status is 200 even during startup; the code in the body shows readiness.
             Generation::Third => {
                 self.http.json(Method::Get, "/v3/admin/core/state/readiness", &[], &[]).is_ok()
             }
@@ -185,7 +185,7 @@ impl Side {
     /// Creates a namespace.
     ///
     /// # Errors
-    /// See [`Http::json`]; the server refuses it.
+    /// See [`Http::json`]; the server rejects the namespace.
     pub fn create_namespace(&self, namespace: &Namespace) -> Result<(), Fault> {
         let Namespace { id, name, description, .. } = namespace;
         let (path, key) = match self.generation {
@@ -201,7 +201,7 @@ impl Side {
     }
 }
 
-/// One question, as both generations have it.
+/// The paths of one endpoint in both API generations.
 #[derive(Debug, Clone, Copy)]
 pub struct Paths<'a> {
     pub first: &'a str,
@@ -217,7 +217,8 @@ impl<'a> Paths<'a> {
     }
 }
 
-/// The first of the members that is a text; empty if none is. Versions name members differently.
+/// The first of these members that is a string; empty if there is none. Member names vary between
+/// versions.
 pub fn text(value: &Value, names: &[&str]) -> String {
     names.iter().find_map(|name| value[*name].as_str()).unwrap_or_default().to_owned()
 }

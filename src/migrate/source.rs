@@ -1,4 +1,4 @@
-//! Where configs come from: a running server, or a file that one has exported.
+//! The source of configs: a running server or an exported file.
 
 use super::configs::{Config, Listing, Name, PAGE_ROWS, Row};
 use super::http::Fault;
@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 pub struct Archive {
     pub namespace: String,
     configs: BTreeMap<Name, Config>,
-    /// Entries that are no configs, with the reason.
+    /// Entries that are not configs, with the reason.
     pub unrecognized: Vec<String>,
 }
 
@@ -19,7 +19,7 @@ impl Archive {
     /// Reads an exported zip file.
     ///
     /// # Errors
-    /// It is no zip file, too large, or its metadata cannot be read.
+    /// The data is not a zip file, is too large, or has unreadable metadata.
     pub fn read(bytes: &[u8], namespace: &str) -> Result<Self, ArchiveError> {
         let unpacked = archive::unpack(bytes, true)?;
         let named = |item: archive::Item| {
@@ -51,10 +51,10 @@ pub enum Source {
 }
 
 impl Source {
-    /// Calls `page` with the configs of a namespace, page after page, and how many there are.
+    /// Calls `page` with each page of a namespace's configs and the total count.
     ///
     /// # Errors
-    /// The server does not answer, or `page` has an error.
+    /// The server is unreachable, or `page` fails.
     pub fn each_config<E: From<Fault>>(
         &self,
         namespace: &str,
@@ -77,10 +77,10 @@ impl Source {
         Ok(())
     }
 
-    /// A config with everything that belongs to it; `None` if there is none any more.
+    /// A config with its attributes; `None` if it no longer exists.
     ///
     /// # Errors
-    /// The server does not answer.
+    /// The server is unreachable.
     pub fn config(&self, name: &Name) -> Result<Option<Config>, Fault> {
         match self {
             Self::Server(side) => side.config(name),
@@ -88,7 +88,7 @@ impl Source {
         }
     }
 
-    /// The server, if it is one.
+    /// The server, unless the source is a file.
     pub fn server(&self) -> Option<&Side> {
         match self {
             Self::Server(side) => Some(side),

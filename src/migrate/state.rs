@@ -47,7 +47,7 @@ pub struct Imported {
     /// The cluster ids of the source and the target at the last import; Nacos has none.
     pub clusters: [Option<ClusterId>; 2],
     pub items: BTreeSet<Item>,
-    /// Those of them that the target has had. If one is missing there, it was deleted.
+    /// The `items` that the target has had. If one is missing on the target, it was deleted.
     #[serde(default)]
     pub copied: BTreeSet<Item>,
 }
@@ -186,7 +186,7 @@ pub fn write_record(action: &str, server: &str, item: &Item, replaced: &Value) -
     format!("{record}\n")
 }
 
-/// Two loopback addresses are another pair of servers in each network namespace.
+/// The same two loopback addresses denote different servers in each network namespace.
 fn network_suffix(bases: [&str; 2]) -> String {
     let hosts = ["://127.", "://localhost:", "://[::1]"];
     let is_loopback = bases.iter().all(|base| hosts.iter().any(|host| base.contains(host)));

@@ -1,7 +1,7 @@
 //! Users, roles and permissions.
 //!
-//! The old server tells the hashes of passwords to its administrators. No path of the HTTP API
-//! takes one, so they go to the new node through the socket in its data directory.
+//! The old server returns password hashes to its administrators. No HTTP endpoint accepts a hash,
+//! so they are sent to the new node through the socket in its data directory.
 
 use super::http::{Fault, Method};
 use super::item::Item;
@@ -20,10 +20,10 @@ const ROLES: Paths<'_> = Paths { first: "/v1/auth/roles", third: "/v3/auth/role/
 const PERMISSIONS: Paths<'_> =
     Paths { first: "/v1/auth/permissions", third: "/v3/auth/permission/list" };
 
-/// The role of administrators, which cannot be given over the HTTP API.
+/// The administrator role, which cannot be granted over the HTTP API.
 const ADMINISTRATOR: &str = "ROLE_ADMIN";
 
-/// A user, and the hash of the password if the server tells it.
+/// A user, with the password hash if the server returns it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct User {
     pub name: String,
@@ -36,7 +36,7 @@ impl User {
     }
 }
 
-/// Who may do what.
+/// Users, roles and permissions.
 #[derive(Clone, Default)]
 pub struct People {
     pub users: BTreeSet<User>,
@@ -47,10 +47,10 @@ pub struct People {
 }
 
 impl People {
-    /// Everybody whom a server knows.
+    /// Reads all users, roles and permissions of a server.
     ///
     /// # Errors
-    /// It does not answer, or does not tell this user.
+    /// The server is unreachable or denies this user access.
     pub fn of(side: &Side) -> Result<Self, Fault> {
         let mut people = Self::default();
         each_row(side, USERS, |row| {
@@ -86,7 +86,8 @@ impl People {
         orphans
     }
 
-    /// What the other server does not have. An administrator comes if there is none yet.
+    /// The entries that the target lacks. The administrator's account is included if the target has
+    /// none yet.
     pub fn without(&self, there: &People) -> People {
         let is_new = |user: &&User| !there.users.iter().any(|other| other.name == user.name);
         let given = |(role, _): &&(String, String)| role != ADMINISTRATOR;
@@ -123,23 +124,23 @@ impl People {
         self.users.is_empty() && self.roles.is_empty() && self.permissions.is_empty()
     }
 
-    /// The users who need a new password, since their hash is not known or cannot be handed over.
+    /// The users that need a new password, because their hash is unknown or cannot be transferred.
     pub fn without_password(&self, node: Option<&Node>) -> Vec<&str> {
         let lacks = |user: &&User| node.is_none() || !user.has_hash();
         self.users.iter().filter(lacks).map(|user| &*user.name).collect()
     }
 
-    /// The administrators besides the first one, who are only users on the new server.
+    /// The administrators other than the first; they become ordinary users on the new server.
     pub fn administrators(&self) -> impl Iterator<Item = &str> {
         let is_other =
             |(role, user): &&(String, String)| role == ADMINISTRATOR && user != FIRST_ADMINISTRATOR;
         self.roles.iter().filter(is_other).map(|(_, user)| &**user)
     }
 
-    /// Adds them to a server. Returns what was refused.
+    /// Adds the entries to a server. Returns those that were rejected.
     ///
     /// # Errors
-    /// The server does not answer.
+    /// The server is unreachable.
     pub fn add_to(&self, side: &Side, node: Option<&Node>) -> Result<Vec<String>, Fault> {
         let mut refused = Vec::new();
         let mut note = |what: String, done: Result<(), Fault>| match done {
@@ -177,7 +178,7 @@ impl User {
                 _ => UserChange::Add { name, hash },
             });
         }
-        // Nobody knows this password, so nobody can log in until there is a new one.
+        // A random password blocks logins until a new one is set.
         let password = password::random();
         let pairs = [("username", name.as_str()), ("password", &password.0)];
         side.http.text(Method::Post, "/v3/auth/user", &pairs, &[]).map(drop)
@@ -204,7 +205,7 @@ fn each_row(
     Ok(())
 }
 
-/// The data directory of the new node, if it runs on this machine and may be opened.
+/// The data directory of the new node, if it is local and accessible.
 pub struct Node(PathBuf);
 
 impl Node {

@@ -28,7 +28,7 @@ pub enum Content {
 #[derive(Debug)]
 pub struct Reading {
     pub version: Version<Digest>,
-    /// Of a persistent instance.
+    /// Only for a persistent instance.
     pub stamp: Option<Stamp>,
     pub content: Option<Content>,
 }

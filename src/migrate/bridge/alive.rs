@@ -1,15 +1,14 @@
-//! Notices that a server has ended, also if it is back before anybody asks it again: a connection
-//! on which nothing is sent breaks with the process at its other end.
+//! Detects that a server has exited, even if it restarts before the next request: an idle
+//! connection breaks when the peer process ends.
 
 use crate::resolver::PinnedResolver;
 use std::io;
 use std::net::TcpStream;
 use std::time::Duration;
 
-/// Time to connect.
 const CONNECT_WITHIN: Duration = Duration::from_secs(1);
 
-/// Age at which a connection is replaced. Servers close one that stays silent for 10 s or longer.
+/// Age at which a connection is replaced. Servers close one that is idle for 10 s or longer.
 const REPLACED_AFTER_MS: u64 = 4_000;
 
 /// The connection to one server.
@@ -24,11 +23,13 @@ impl Alive {
         Self { resolver, open: None, opened_ms: 0 }
     }
 
-    /// Whether the server runs, and has run since the last call. The first call only connects.
+    /// Whether the server has been up continuously since the last call. The first call only
+    /// connects.
     pub fn has_stayed(&mut self, now_ms: u64) -> bool {
         let is_first = self.open.is_none() && self.opened_ms == 0;
         let is_old = now_ms >= self.opened_ms + REPLACED_AFTER_MS;
-        // The next connection is made before the last look at this one, so nothing is missed.
+        // The next connection is opened before the last check of this one, so that no restart is
+        // missed.
         let next = match self.open.is_none() || is_old {
             true => Some(self.connect()),
             false => None,

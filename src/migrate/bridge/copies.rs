@@ -8,7 +8,7 @@ use std::collections::{HashMap, HashSet};
 /// The metadata key of a copy. Its value is the side on which the copy was made.
 pub const MARK: &str = "nacre.bridge";
 
-/// How long a copy lives without the bridge: time to start it again.
+/// How long a copy survives without the bridge: enough to restart it.
 const TTL: [(&str, &str); 2] =
     [("preserved.heart.beat.timeout", "30000"), ("preserved.ip.delete.timeout", "60000")];
 
@@ -18,7 +18,7 @@ pub const OWN_KEYS: [&str; 3] = [MARK, TTL[0].0, TTL[1].0];
 /// Time between two heartbeats of a copy.
 const BEAT_EVERY_MS: u64 = 5_000;
 
-/// An unhealthy copy has no heartbeats; it is registered again before it is removed for that.
+/// An unhealthy copy gets no heartbeats, so it is registered again before it would expire.
 const UNHEALTHY_EVERY_MS: u64 = 20_000;
 
 /// How long a server's list may lag behind a write.
@@ -68,8 +68,8 @@ pub type Records = HashMap<Place, Record>;
 /// A change of a copy.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Step {
-    /// Registers a copy of `original`, with or without its operator's override. That still holds
-    /// when the client itself moves there.
+    /// Registers a copy of `original`, with or without its operator's override. The override still
+    /// applies when the client itself moves to that server.
     Register {
         original: Instance,
         with_override: bool,
@@ -80,8 +80,8 @@ pub enum Step {
     /// Removes [`OWN_KEYS`] from the override of this instance. A console saves all metadata of an
     /// edited copy there, and the client that registers next would look like a copy.
     Unmark(Instance),
-    /// Gives the original the override that this copy has found at its address. Nacos shows in no
-    /// other way that an operator, and not the client that has left, set these values.
+    /// Copies to the original the override that already existed at this copy's address. Nacos has
+    /// no other way to show that an operator, and not the departed client, set these values.
     Inherit(Instance),
 }
 
@@ -166,7 +166,7 @@ pub fn forget_gone(list: &[Instance], records: &mut Records, now_ms: u64) {
     records.retain(|_, it| it.phase == Phase::Live || now_ms < it.since_ms + REMEMBERED_MS);
 }
 
-/// Adds the mark to the copies in a list that had no room for it.
+/// Adds the mark to the listed copies whose metadata was too long to include it.
 pub fn mark_unmarked(list: &mut [Instance], records: &Records, side: &str, now_ms: u64) {
     let is_listed = |it: &&Record| it.phase == Phase::Live || !it.is_listed_by(now_ms);
     for record in records.values().filter(|it| it.form == Form::Unmarked).filter(is_listed) {

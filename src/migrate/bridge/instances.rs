@@ -1,4 +1,4 @@
-//! Shows the ephemeral instances of each side on the other one.
+//! Mirrors the ephemeral instances of each server to the other.
 //!
 //! Each round reads the lists of both sides and makes them equal, so it does not matter which
 //! change was missed.
@@ -18,9 +18,9 @@ use crate::side::{Generation, Side};
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
-/// How long clients may need to register again after their server was away, or after another
-/// machine has got its address. Most take seconds; a Java client took 100 s after Nacos had been
-/// away for a minute.
+/// How long clients may need to register again after their server was down, or after another
+/// machine has taken over its address. Most take seconds; a Java client took 100 s after Nacos had
+/// been down for a minute.
 const HELD_MS: u64 = 120_000;
 
 /// How long a copy of an earlier run of the bridge waits for its original, whose server may have
@@ -31,7 +31,7 @@ const ADOPTED_MS: u64 = 15_000;
 /// instance that appears or disappears there may come from that log.
 const REPLAY_MS: u64 = 30_000;
 
-/// How long the instances of a server that does not answer are kept on the other one.
+/// How long the instances of an unreachable server are kept on the other one.
 pub const KEPT_MS: u64 = 600_000;
 
 /// How long a server is unreachable before its name is resolved again.
@@ -60,13 +60,14 @@ struct End<'a> {
     /// The copies that the bridge has made here.
     records: HashMap<ServiceName, Records>,
     connections: Option<u64>,
-    /// Instances that are no copies, as they were when the server was last sure of them.
+    /// The instances that are not copies, as of the server's last reliable list.
     known: Known,
-    /// Since when it answers again. An instance that it has not listed since then may still come
-    /// back, for [`HELD_MS`], or for [`ADOPTED_MS`] if it has been up since the bridge started.
+    /// Since when it is reachable again. An instance that it has not listed since then may still
+    /// return, for [`REREGISTER_MS`], or for [`ADOPTED_MS`] if it has been up since the bridge
+    /// started.
     since_ms: u64,
     has_been_down: bool,
-    /// Since when it does not answer.
+    /// Since when it is unreachable.
     down_since_ms: Option<u64>,
 }
 
@@ -78,15 +79,15 @@ pub struct Round {
     pub services: usize,
     /// Copies that had to be made, changed or removed.
     pub changes: usize,
-    /// Changes that a server refused.
+    /// Changes that a server rejected.
     pub refused: usize,
-    /// Whether the old and the new server answer.
+    /// Whether the old and the new server are reachable.
     pub answers: [bool; 2],
-    /// From the beginning of a round to its end.
+    /// The duration of the round.
     pub took_ms: u64,
     /// Both addresses lead to the new server.
     pub is_one: bool,
-    /// And it has no copies any more, so there is nothing left to do.
+    /// Both addresses lead to the new server and no copies remain, so the bridge is done.
     pub is_over: bool,
     /// Clients that are connected over gRPC.
     pub connections: [Option<u64>; 2],
@@ -215,7 +216,7 @@ impl<'a> Instances<'a> {
         Round { changes, refused, persistent, unsynced, ..self.counts() }
     }
 
-    /// Reads the overrides of the services in which an operator may have set or lifted one.
+    /// Reads the overrides of the services in which an operator may have set or removed one.
     fn add_overrides(&mut self, at: usize, lists: &mut HashMap<ServiceName, Vec<Instance>>) {
         let end = &self.ends[at];
         let is_original = |it: &&Instance| it.ephemeral && !is_copy(it);
@@ -293,8 +294,8 @@ impl<'a> Instances<'a> {
         found
     }
 
-    /// The new server has got the address of the old one. The clients of the old one register
-    /// there; until then their copies stay.
+    /// A round after the new server has taken over the old one's address. The old server's clients
+    /// register there; until then their copies stay.
     fn join(&mut self, lists: &Lists, now_ms: u64) -> Round {
         let since_ms = *self.one_since_ms.get_or_insert(now_ms);
         let known = &mut self.ends[0].known;
@@ -327,8 +328,8 @@ impl<'a> Instances<'a> {
         }
     }
 
-    /// The instances of all services on both sides. A service that a server did not tell about is
-    /// not in its lists.
+    /// The instances of all services on both sides. A service that could not be read from a server
+    /// is absent from that server's lists.
     fn lists(&mut self, now_ms: u64) -> Lists {
         let asked: Vec<(usize, ServiceName)> = self
             .services
@@ -357,7 +358,7 @@ impl<'a> Instances<'a> {
             }
         }
         for at in [0, 1] {
-            // It may have ended while it was asked, and an empty list may be of its next run.
+            // It may have restarted during the requests, so an empty list may be from its next run.
             let end = &mut self.ends[at];
             if lost[at] {
                 end.lost(now_ms);
@@ -367,8 +368,8 @@ impl<'a> Instances<'a> {
         lists
     }
 
-    /// What 3.x tells of whole namespaces, and whether a server is lost. A service that is not in
-    /// these lists may be there nevertheless, so it is asked for by itself.
+    /// The instances of whole namespaces, which only 3.x can list, and whether each server is
+    /// unreachable. A service that these lists omit may still exist, so it is queried separately.
     fn whole_lists(&self, asked: &[(usize, ServiceName)]) -> (Lists, [bool; 2]) {
         let ends = &self.ends;
         let is_third = |at: usize| ends[at].side.generation == Generation::Third;
@@ -407,7 +408,7 @@ impl<'a> Instances<'a> {
         withheld
     }
 
-    /// Makes the copies on each side what the clients of the other one have registered.
+    /// Makes the copies on each side match what the other side's clients have registered.
     fn settle(&mut self, lists: &Lists, sides: &[usize], now_ms: u64) -> (usize, usize) {
         let (mut steps, none) = (Vec::new(), Records::new());
         for &to in sides {
@@ -527,7 +528,7 @@ fn execute(
 }
 
 impl End<'_> {
-    /// Finds out whether the server has restarted, or is gone.
+    /// Checks whether the server has restarted or is unreachable.
     fn look(&mut self, now_ms: u64) {
         if !self.alive.has_stayed(now_ms) {
             self.lost(now_ms);
@@ -555,7 +556,7 @@ impl End<'_> {
         }
     }
 
-    /// Marks the unmarked copies in this server's lists, and forgets copies that are gone.
+    /// Marks the unmarked copies in this server's lists, and drops the records of removed copies.
     fn complete(
         &mut self,
         lists: &mut HashMap<ServiceName, Vec<Instance>>,
@@ -571,14 +572,14 @@ impl End<'_> {
         });
     }
 
-    /// Learns what clients have registered here now.
+    /// Updates the instances that clients have registered here.
     fn learn(&mut self, lists: &HashMap<ServiceName, Vec<Instance>>, now_ms: u64) {
         for (name, list) in lists {
             let known = self.known.entry(name.clone()).or_default();
             let own: Vec<_> = list.iter().filter(|one| one.ephemeral && !is_copy(one)).collect();
             let places: HashSet<Place> = own.iter().map(|one| one.place()).collect();
-            // A server that has ended in this round may have answered with its next run's empty
-            // lists.
+            // A server that restarted during this round may have responded with the empty lists of
+            // its next run.
             if self.down_since_ms.is_none() {
                 let held_ms = if self.has_been_down { HELD_MS } else { ADOPTED_MS };
                 let is_over = now_ms >= self.since_ms + held_ms;
@@ -598,7 +599,7 @@ impl End<'_> {
     }
 }
 
-/// Whether one side shows a copy that was made on the other one: then they are the same server.
+/// Whether one side lists a copy that was made on the other one, so that both are the same server.
 fn is_one(lists: &Lists) -> bool {
     [0, 1].iter().any(|&at| {
         let all = lists[at].values().flatten();

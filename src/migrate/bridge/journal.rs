@@ -1,4 +1,4 @@
-//! The durable baselines: one JSON record a line, of which the last one of an item counts.
+//! The durable baselines: one JSON record per line; the last record of an item wins.
 
 use crate::item::Item;
 use crate::state::{StateDirectory, StateError};

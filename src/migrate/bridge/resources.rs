@@ -46,7 +46,7 @@ enum Problem {
     Conflict(Conflict),
     Failure(String),
     Skipped(String),
-    /// Not copied, although the options ask for it.
+    /// Not copied, although the options require it.
     Unmet(String),
 }
 
@@ -55,7 +55,7 @@ enum Problem {
 struct Namespace {
     /// A digest of the records of both servers, or why they cannot be listed.
     records: Option<Result<Md5, String>>,
-    /// Changed configs in the registry's groups, until it is known whose they are.
+    /// Changed configs in the registry's groups, until their resource is known.
     changed: BTreeSet<Name>,
     is_due: bool,
     problems: Vec<Problem>,
@@ -201,7 +201,7 @@ impl<'a> Resources<'a> {
     fn poll(&mut self, id: &str) {
         let namespace = self.namespaces.entry(id.to_owned()).or_default();
         let is_denied = |error: &String| error.starts_with(ai_layout::UNAVAILABLE);
-        // Without resources, a request that the server denies is not worth repeating.
+        // Without resources, a denied request is not retried.
         if namespace.error().is_some_and(is_denied) && namespace.problems.is_empty() {
             return;
         }
@@ -257,7 +257,7 @@ impl<'a> Resources<'a> {
         Ok(())
     }
 
-    /// Whether the next scan has work that is known already.
+    /// Whether work is already pending for the next scan.
     pub fn is_waiting(&self) -> bool {
         self.namespaces.values().any(|namespace| namespace.is_due)
     }

@@ -86,11 +86,11 @@ pub struct Report {
     pub failures: Vec<String>,
     /// Changes that the mode, or a dry run, does not copy.
     pub skipped: Vec<String>,
-    /// Those of them that leave the servers in another state than the options ask for.
+    /// The skipped changes that leave the servers in a different state than the options require.
     pub unmet: usize,
     /// Differences in what the bridge does not synchronize.
     pub unsynced: Vec<String>,
-    /// Why nothing is compared now.
+    /// Why comparing is currently stalled.
     pub waits_for: Option<String>,
     /// Both addresses lead to the new server.
     pub is_one_server: bool,
@@ -139,7 +139,7 @@ pub struct Stored<'a> {
     paused: BTreeSet<Item>,
     deleted_ms: VecDeque<u64>,
     requests: HashMap<String, Replica>,
-    /// What the state directory has.
+    /// The state that was last saved to the state directory.
     saved: (Option<ConflictList>, BTreeSet<Item>),
     scan_due_ms: u64,
     report: Report,
@@ -210,7 +210,7 @@ impl<'a> Stored<'a> {
         !self.report.is_one_server && self.queues.iter().any(|queue| !queue.is_empty())
     }
 
-    /// Whether an item needs a second observation, or a user's request is not answered yet.
+    /// Whether an item needs a second observation, or a user's request is still pending.
     pub fn is_waiting(&self) -> bool {
         self.resources.is_waiting()
             || self.problems.values().any(|problem| match &problem.cause {
@@ -474,7 +474,7 @@ impl<'a> Stored<'a> {
         None
     }
 
-    /// Updates what is known about an item, whatever is decided for it.
+    /// Updates the caches for an item, regardless of the decision for it.
     fn learn(&mut self, observed: &Observed) {
         let Observed { item, readings, baseline, .. } = observed;
         for (at, reading) in readings.iter().enumerate() {
@@ -521,7 +521,8 @@ impl<'a> Stored<'a> {
     fn skip(&mut self, write: &Write, now_ms: u64) {
         let Observed { item, id, .. } = &write.observed;
         self.paused.remove(item);
-        // What only the target of a one-way mode has is no difference, unless all was to be equal.
+        // An item that only the target of a one-way mode has is not a difference, unless
+        // `overwrite` is set.
         let is_missed = write.observed.seen.version(write.target).digest.is_some();
         let is_unmet =
             !self.options.mode.writes_to(write.target) && (is_missed || self.options.overwrite);
@@ -623,7 +624,7 @@ impl<'a> Stored<'a> {
             && !read_back.is_some_and(is_altered)
         {
             // A stale read still has the replaced revision; a user's next change has a higher one.
-            // An instance has no revision to tell them apart, so its write stays pending.
+            // An instance has no revision to distinguish them, so its write stays pending.
             self.record(item, seen.after_write(write.target, replaced));
         }
     }

@@ -31,8 +31,8 @@ pub enum Plan {
     Conflict(String),
 }
 
-/// Decides by the rules for configs. `was_deleted` is true for a server that lacks the resource
-/// and is known to have had it; it counts only without a valid baseline.
+/// Decides by the rules for configs. `was_deleted` is true for a server that lacks the resource and
+/// is known to have had it; it is used only without a valid baseline.
 pub fn plan(
     baseline: Option<&Baseline>,
     clusters: Clusters,

@@ -99,7 +99,7 @@ fn target(
     evidence: &Evidence<'_>,
 ) -> Result<Replica, String> {
     let is_same_old = |entry: &Entry| entry.old_cluster == evidence.old_cluster;
-    // An entry of two other servers at the same addresses says nothing.
+    // An entry from a different pair of servers at the same addresses is ignored.
     let entry = evidence.entry.filter(|it| is_same_old(it) || it.baseline.cluster == seen.cluster);
     let decision = match entry {
         // The old server is a nacre that was restored or replaced.
