@@ -19,7 +19,7 @@ use std::cell::{Cell, RefCell};
 use std::pin::Pin;
 use std::rc::Rc;
 
-/// Parameters that name what is changed. Contents, passwords and tokens are not among them.
+/// Parameters that identify the changed object. Contents, passwords and tokens are excluded.
 const NAMES: [&str; 36] = [
     "namespaceId",
     "tenant",
@@ -133,7 +133,7 @@ impl Request {
         Self::new(Source { api, what: api.to_owned(), ..Source::default() }, false)
     }
 
-    /// Stores the request's parameters, formatted by [`shown`].
+    /// Stores the request's parameters, formatted by [`format_params`].
     pub fn set_named(&self, named: String) {
         self.named.replace(named);
     }
@@ -341,8 +341,8 @@ fn truncated(text: &str, chars_max: usize) -> &str {
     text.char_indices().nth(chars_max).map_or(text, |(end, _)| &text[..end])
 }
 
-/// The first value of each parameter in `NAMES` as `key="value"`. Values are quoted, so that none
-/// can look like another field.
+/// The first value of each parameter in `LOGGED_PARAMS` as `key="value"`. Values are quoted, so
+/// that none can look like another field.
 pub fn shown<'a>(named: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
     let mut seen = [false; NAMES.len()];
     let fields = named.into_iter().filter_map(|(key, value)| {

@@ -1,4 +1,4 @@
-//! The links between the nodes of a cluster: who may connect, requests and responses.
+//! The links between the nodes of a cluster: authentication, requests and responses.
 
 pub mod balance;
 pub mod bootstrap;

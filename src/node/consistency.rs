@@ -1,4 +1,4 @@
-//! Keeps the replicated state of all members identical. See README.md in the folder.
+//! Keeps the replicated state of all members identical. See `consistency/README.md`.
 
 pub mod state_check;
 pub mod upgrade;

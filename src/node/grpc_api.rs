@@ -1,7 +1,7 @@
 //! Translates gRPC payloads into messages for the shard.
 //!
-//! It makes no decisions: which types are served, in which order a call is refused
-//! (`grpc-protocol.md` 4) and the answers are defined in `proto` and `shards`.
+//! It makes no decisions: the served types, the order of rejections (`grpc-protocol.md` 4) and the
+//! responses are defined in `proto` and `shards`.
 
 pub mod audit;
 pub(crate) mod route;

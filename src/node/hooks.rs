@@ -1,6 +1,7 @@
-//! What Nacos has as plugins: encryption of configs, hooks on their changes, and limits by point.
+//! Equivalents of Nacos' plugins: config encryption, config change hooks, and rate limits by
+//! control point.
 //!
-//! Each decision is made here once, for the HTTP API, the gRPC API and the typed API.
+//! The HTTP API, the gRPC API and the typed API share this logic.
 
 pub mod encryption;
 pub mod format;
@@ -9,17 +10,17 @@ pub mod webhook;
 
 use std::path::PathBuf;
 
-/// What the operator has switched on. Read once at the start, the same on every core.
+/// The plugin settings. Read once at startup, and identical on every core.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plugins {
-    /// Whether the server encrypts contents for writers over HTTP.
+    /// Whether the server encrypts contents published over HTTP.
     pub encryption: bool,
-    /// Whether a content must have the format of its type.
+    /// Whether contents are validated against their config type.
     pub formats: bool,
     /// The types of configs that an import may contain; `None`: all.
     pub imported_types: Option<Vec<String>>,
     pub webhook: Option<webhook::Settings>,
-    /// Where the files with rules for requests and connections are; `None`: there are no rules.
+    /// The directory of the request and connection limit rules; `None`: no rules.
     pub rules: Option<PathBuf>,
 }
 

@@ -1,6 +1,6 @@
-//! The key service, by the plugin protocol of Kubernetes (KMS v2): gRPC over a Unix socket. Vault
-//! and cloud providers have such plugins. Each call has a connection of its own, since there are
-//! few.
+//! Client for the key service, using the Kubernetes KMS v2 plugin protocol: gRPC over a Unix
+//! socket. HashiCorp Vault and cloud providers offer such plugins. Calls are rare, so each uses its
+//! own connection.
 
 use bytes::Bytes;
 use nacre_proto::services::Message;
@@ -23,10 +23,11 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-/// Time for connecting, and for the call after that. Plugins call a remote service themselves.
+/// Timeout for connecting, and then for the call. Plugins call a remote service themselves.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Bytes of a response. The protocol allows 1 KiB for the encrypted key, and 32 KiB beside it.
+/// Maximum response size. The protocol allows 1 KiB for the encrypted key and 32 KiB of
+/// annotations.
 const RESPONSE_BYTES_MAX: usize = 64 * 1024 - 1;
 
 /// Bytes read from the socket before a call fails.
@@ -47,10 +48,10 @@ impl Kms {
         &self.socket
     }
 
-    /// The key that it encrypts with now.
+    /// The id of the service's current encryption key.
     ///
     /// # Errors
-    /// It does not answer, or says that it is not well.
+    /// The service does not respond, or reports that it is unhealthy.
     pub fn key_id(&self) -> io::Result<String> {
         let status: StatusResponse = self.call(STATUS, &StatusRequest {})?;
         match (&*status.healthz, &*status.key_id) {
@@ -176,7 +177,7 @@ pub fn open_files(directory: Folder) -> io::Result<Arc<dyn Files>> {
     Ok(sealed::files(directory, key.as_ref()))
 }
 
-/// Names a call in the logs of the service.
+/// A random id that identifies a call in the service's logs.
 fn uid() -> io::Result<String> {
     use ring::rand::{SecureRandom, SystemRandom};
     let mut bytes = [0; 16];

@@ -1,11 +1,10 @@
-//! Health checks of instances: a TCP connection, or a connection and one GET, gRPC call or command
-//! for MySQL. One prober per core.
+//! Active health checks of instances: TCP connect, HTTP GET, gRPC or a MySQL command. One prober
+//! per core.
 //!
-//! A check is a task that ends by itself within [`limits::CONNECT_MS`] and, for a GET or a command,
-//! [`limits::ANSWER_MS`] or [`limits::QUERY_MS`], or within [`limits::GRPC_MS`]. It holds one
-//! socket and a small buffer. `shards::health::checks` limits the number of simultaneous checks and
-//! decides which addresses may be checked. Addresses are numeric, names are never resolved, and
-//! redirects are not followed.
+//! Each check is a task that finishes within [`limits::CONNECT_MS`] plus [`limits::RESPONSE_MS`]
+//! (GET) or [`limits::QUERY_MS`] (MySQL), or within [`limits::GRPC_MS`]. It holds one socket and a
+//! small buffer. `shards::health::checks` limits concurrency and decides which addresses may be
+//! checked. Addresses are numeric, names are never resolved, and redirects are not followed.
 
 mod get;
 mod grpc;
@@ -59,7 +58,7 @@ impl Prober {
         self.0.ended.borrow_mut().pop_front()
     }
 
-    /// True if no result waits.
+    /// True if no result is pending.
     pub fn is_idle(&self) -> bool {
         self.0.ended.borrow().is_empty()
     }

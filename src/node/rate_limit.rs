@@ -1,8 +1,8 @@
-//! Limits on requests, by point, and on connections (`wire/plugins.md` 7): Nacos' control plugin.
+//! Request rate limits per control point, and the connection limit (`wire/plugins.md` 7), as in
+//! Nacos' control plugin.
 //!
-//! A point is a kind of request. Its rule says how many the node takes in a period. All cores count
-//! in one atomic number for each rule; a point without a rule costs one read of memory that nobody
-//! writes.
+//! A point is a kind of request, and its rule limits the requests per period on this node. All
+//! cores share one atomic counter per rule; a point without a rule costs one uncontended load.
 
 mod files;
 mod points;
@@ -17,22 +17,22 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 use watched::Watched;
 
-/// A rule as a file has it.
+/// A rate limit rule, as stored in its file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rule {
-    /// Requests in a period.
+    /// Requests allowed per period.
     pub max: u32,
     pub period_ms: u32,
     /// False: requests beyond the limit are only counted.
     pub intercepts: bool,
 }
 
-/// A rule in force, and what has come of it since the start.
+/// An active rule and its counters since startup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Standing {
     pub point: Point,
     pub rule: Rule,
-    /// Requests that came lately, whatever became of them.
+    /// Recent request rate, including rejected requests.
     pub per_second: u64,
     pub passed: u64,
     /// Beyond the limit, and only counted.
@@ -40,20 +40,20 @@ pub struct Standing {
     pub denied: u64,
 }
 
-/// A request that a rule refuses.
+/// A request exceeds its rate limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Over {
     max: u32,
 }
 
-/// With Nacos' text.
+/// Uses Nacos' message.
 impl fmt::Display for Over {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "tps over limit :{}", self.max)
     }
 }
 
-/// One point. In lines of memory of its own: counting at one point must not slow down the others.
+/// The fixed-window limiter of one point. Aligned to avoid false sharing between points.
 #[derive(Debug)]
 #[repr(align(128))]
 struct Gate {
@@ -61,12 +61,12 @@ struct Gate {
     period_ms: AtomicU32,
     max: AtomicU32,
     intercepts: AtomicBool,
-    /// The number of the present period, and the requests in it.
+    /// The index of the current period (high 32 bits) and its request count.
     counted: AtomicU64,
     passed: Tally,
     monitored: Tally,
     denied: Tally,
-    /// All requests when the rate was measured last, and the rate.
+    /// The request total at the last rate measurement, and that rate.
     measured: AtomicU64,
     per_second: AtomicU64,
 }
@@ -78,7 +78,7 @@ pub struct Limits {
     /// Connections and long polls; negative: no limit.
     connections_max: AtomicI64,
     refused_connections: Tally,
-    /// Clients whose requests are written to the log.
+    /// Clients whose requests are logged.
     pub watched: Watched,
 }
 
@@ -116,7 +116,8 @@ impl Limits {
         self.gates[point as usize].period_ms.load(Ordering::Relaxed) > 0
     }
 
-    /// Whether a further connection or long poll is within the limit, while `now` are open.
+    /// Whether one more connection or long poll is within the limit. `open` returns the current
+    /// count.
     pub fn admits(&self, now: impl FnOnce() -> u64) -> bool {
         let max = self.connections_max.load(Ordering::Relaxed);
         if max < 0 || now() < max as u64 {
@@ -141,18 +142,18 @@ impl Limits {
         self.connections_max.store(max, Ordering::Relaxed);
     }
 
-    /// The rule for connections, negative without one, and how many it has refused.
+    /// The connection limit (negative: none) and the number of rejected connections.
     pub fn connections(&self) -> (i64, u64) {
         (self.connections_max.load(Ordering::Relaxed), self.refused_connections.count())
     }
 
-    /// The rules for requests.
+    /// The status of every active request rule.
     pub fn standings(&self) -> Vec<Standing> {
         let gates = Point::ALL.iter().zip(&self.gates);
         gates.filter_map(|(point, gate)| gate.standing(*point)).collect()
     }
 
-    /// Measures how many requests came at each point since the last call.
+    /// Updates each point's request rate over the time since the last call.
     pub fn measure(&self, since: Duration) {
         let since_ms = since.as_millis().max(1) as u64;
         for gate in &self.gates {
@@ -209,8 +210,8 @@ impl Gate {
         let mut is_over = false;
         let next = |counted: u64| {
             let (mut number, mut count) = ((counted >> 32) as u32, counted as u32);
-            // Cores read their clocks at slightly different moments: one that is a period behind
-            // counts in the present one. A clock that was set back further begins anew.
+            // Cores read their clocks at slightly different moments, so one that is a period behind
+            // counts in the current period. A larger backward jump starts a new period.
             if number.wrapping_sub(period as u32) > 1 {
                 (number, count) = (period as u32, 0);
             }
@@ -304,7 +305,7 @@ mod tests {
         assert_eq!(all, 10_000);
     }
 
-    /// Also in a build without optimization.
+    /// Prints the time per check. Also usable in an unoptimized build.
     #[test]
     #[ignore = "a measurement"]
     fn what_a_request_costs() {

@@ -1,5 +1,5 @@
-//! The event loop of one core. It connects the socket engine, the core's shard and the message
-//! lanes to other cores.
+//! The event loop of one core. It connects the socket engine, the core's shard and the channels to
+//! other cores.
 
 mod answers;
 mod audit;

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 const WINDOW_SECONDS: u64 = 10;
 
-/// Records in one window, of one address and of the node. One address cannot hide the others.
+/// Records per window, per address and per node. One address cannot crowd out the others.
 const PER_ADDRESS_MAX: u32 = 200;
 const PER_NODE_MAX: u32 = 2_000;
 

@@ -1,21 +1,20 @@
-//! Spreads clients over the nodes: after a rolling restart the node that started last has none.
-//! Each node decides for its own clients alone.
+//! Balances clients across nodes: after a rolling restart, the node that started last has none.
+//! Each node decides only for its own clients.
 
-/// Share of a node's clients that it sends away in a second, in percent.
+/// Percentage of its clients that a node redirects per second.
 const PERCENT_A_SECOND: u64 = 1;
 
 /// Clients that a node redirects per second at most. A large node must not redirect them faster
 /// than another one accepts them.
 const PER_SECOND_MAX: u64 = 500;
 
-/// A node keeps its clients while it has less than this many percent more than the average.
+/// A node keeps its clients while it exceeds the average by at most this percentage.
 const TOLERATED_PERCENT: u64 = 10;
 
-/// A node keeps its clients while it has less than this many more than the average.
+/// A node keeps its clients while it exceeds the average by at most this count.
 const TOLERATED: u64 = 10;
 
-/// How many clients this node sends to another one, and to which, if `seconds` have passed since
-/// the last time.
+/// How many clients this node redirects, and to which node, `seconds` after the previous round.
 pub fn surplus(own: u64, others: &[(String, u64)], seconds: u64) -> Option<(u64, &str)> {
     let (emptiest, _) = others.iter().min_by_key(|(_, clients)| clients)?;
     let all = own + others.iter().map(|(_, clients)| clients).sum::<u64>();

@@ -53,7 +53,7 @@ pub enum Role {
     Receiver { connection: u64 },
 }
 
-/// The connections on their way to one core.
+/// Connections waiting to be picked up by one core.
 #[derive(Debug)]
 struct Inbox {
     connections: ArrayQueue<(Detached, Role)>,

@@ -1,6 +1,5 @@
-//! Sends what this node's clients publish to the other nodes, and takes in what theirs do. What is
-//! sent when, and what becomes of nodes that are gone, is decided by [`Peers`]; here it is carried
-//! out.
+//! Replicates ephemeral instances to and from the other nodes. [`Peers`] decides what to send and
+//! how to handle departed nodes; this module performs the I/O.
 
 use super::core_links::metrics::Direction;
 use super::core_links::setup::{self, Upgrade};
@@ -34,13 +33,14 @@ pub struct Distro {
     peers: RefCell<Peers>,
     /// Requested core links that wait for their admission, by connection.
     upgrades: RefCell<HashMap<u64, Upgrade>>,
-    /// Messages and calls of other nodes that are being handled, by their numbers.
+    /// Reply channels for in-flight messages and calls from other nodes, by request number.
     asked: RefCell<HashMap<u64, OnceSender<Bytes>>>,
     last: Cell<u64>,
     began: Instant,
     /// The core on which this runs.
     core: usize,
-    /// Services that lost much with a node, and those whose loss was put off, since the start.
+    /// Counters: services with a sudden loss after a node departed, and services whose loss was
+    /// deferred.
     halved: Cell<u64>,
     spared: Cell<u64>,
 }
@@ -114,29 +114,29 @@ impl Distro {
         self.carry_on();
     }
 
-    /// Whether a start may end now, and what this node knows then. `waited`: since the others are
-    /// asked.
+    /// Whether startup may finish, and how complete the instances are. `waited`: time since the
+    /// initial sync began.
     pub fn taken_over(&self, waited: Duration) -> Option<Instances> {
         self.peers.borrow().taken_over(waited.as_millis() as u64)
     }
 
-    /// From now on this node serves.
+    /// Marks this node as serving.
     pub fn serve(&self, instances: Instances) {
         self.peers.borrow_mut().serve(instances);
     }
 
-    /// Services that lost much with a node, since the start.
+    /// Number of services that had a sudden loss of instances after a node departed.
     pub fn halved(&self) -> u64 {
         self.halved.get()
     }
 
-    /// Services that would have, and kept their instances for a while, since the start.
+    /// Number of services whose sudden loss was deferred by a grace period.
     pub fn spared(&self) -> u64 {
         self.spared.get()
     }
 
-    /// For each other node, the slots in which it differed from this one when last compared; `None`
-    /// if it does not answer.
+    /// For each peer, the number of slots that differed at the last digest comparison; `None` if it
+    /// is unreachable.
     pub fn differences(&self) -> Vec<(String, Option<usize>)> {
         self.peers.borrow().differences()
     }
@@ -151,8 +151,8 @@ impl Distro {
         self.peers.borrow().links_down()
     }
 
-    /// Takes in what another node sends. Returns the slots that differ. `connection` rises with
-    /// each one that is accepted.
+    /// Applies a message from a peer. Returns the slots that differ. `connection` increases with
+    /// each accepted connection.
     pub async fn take(self: &Rc<Self>, from: &Hello, connection: u64, message: Bytes) -> Bytes {
         let Some(run) = from.run() else { return Bytes::new() };
         self.core_links.metrics.count_control_bytes(Direction::Received, message.len());
@@ -174,7 +174,7 @@ impl Distro {
         self.carry_on();
     }
 
-    /// Carries out a call that another node hands over.
+    /// Executes a call forwarded by another node.
     pub async fn carry(self: &Rc<Self>, from: &Hello, message: Bytes) -> Bytes {
         let from = from.identity.map_or(0, |identity| identity.node);
         let (number, answer) = self.wait();
@@ -183,7 +183,7 @@ impl Distro {
         answer.await.unwrap_or_default()
     }
 
-    /// A node's connection has ended. It may be back soon.
+    /// Handles a closed peer connection. The peer may reconnect soon.
     pub fn left(self: &Rc<Self>, from: &Hello, connection: u64) {
         let Some(run) = from.run() else { return };
         self.peers.borrow_mut().left(run, connection);
@@ -194,7 +194,7 @@ impl Distro {
         (now() - self.began).as_millis() as u64
     }
 
-    /// A number for a message, and its answer.
+    /// Allocates a request number and the channel for its reply.
     fn wait(&self) -> (u64, OnceReceiver<Bytes>) {
         let number = self.last.get() + 1;
         self.last.set(number);
@@ -203,7 +203,7 @@ impl Distro {
         (number, answer)
     }
 
-    /// Carries out what was decided.
+    /// Executes the pending actions of [`Peers`].
     fn carry_on(self: &Rc<Self>) {
         loop {
             let act = self.peers.borrow_mut().next_act();
@@ -346,7 +346,7 @@ impl Distro {
         self.carry_on();
     }
 
-    /// Has another node carry out a call, and passes its answer back.
+    /// Forwards a call to another node and relays its response.
     async fn hand_over(self: &Rc<Self>, to: &str, core: Core, call: &Handover) {
         let (lane, service) = (Lane::Control, Service::Call);
         let answer = self.links.ask(to, lane, service, &call.encode(), CALL_PATIENCE).await;

@@ -1,4 +1,4 @@
-//! The first message on each connection, in both directions: who is there.
+//! The handshake message that both sides send first on each connection.
 
 use bytes::{Buf, BufMut, Bytes, TryGetError};
 use nacre_runtime::executor::now;
@@ -10,7 +10,7 @@ use nacre_storage::raft::store::redb_file::Identity;
 use std::cell::{Cell, RefCell};
 use std::time::Instant;
 
-/// Begins each first message.
+/// Prefix of every hello.
 const MAGIC: u32 = 0x6e63_7231;
 
 /// The highest cluster version that this binary supports. Fields appended to a message need no new
@@ -23,22 +23,22 @@ const VERSION_OLDEST: u16 = 1;
 /// Longest address, in bytes.
 const ADDRESS_BYTES_MAX: usize = 512;
 
-/// What this node tells others about itself.
+/// This node's identity and status, as reported to peers.
 #[derive(Debug)]
 pub struct LocalNode {
-    /// As in lists of members: host and HTTP port.
+    /// Host and HTTP port, as in the member list.
     pub address: String,
     /// Different each time the process starts.
     pub incarnation: u64,
     /// Checksum of the configured list of members.
     pub list: u64,
-    /// Known once the node belongs to a group.
+    /// Set once the node belongs to a group.
     pub identity: Cell<Option<Identity>>,
-    /// When the clients of its last run had time to come back.
+    /// When the grace period for clients of the previous run to reconnect ends.
     pub settles: Instant,
     /// Connected clients, when last counted.
     pub clients: Cell<u64>,
-    /// The start is over.
+    /// Startup has finished.
     pub serves: Cell<bool>,
     /// The replicated cluster version. Peers that do not support it are rejected.
     pub cluster_version: Cell<u16>,
@@ -70,7 +70,7 @@ pub struct View {
     pub report: Option<Report>,
 }
 
-/// What a node tells about itself.
+/// A node's identity and status.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hello {
     /// The highest cluster version that the node supports.
@@ -79,7 +79,7 @@ pub struct Hello {
     pub incarnation: u64,
     pub list: u64,
     pub identity: Option<Identity>,
-    /// It runs long enough to know the instances of all its clients.
+    /// The node has run long enough for all its clients to have re-registered.
     pub is_settled: bool,
     pub clients: u64,
     pub serves: bool,
@@ -106,7 +106,7 @@ impl LocalNode {
         self.identity.get().zip(other.identity).is_some_and(|(own, of)| own.cluster != of.cluster)
     }
 
-    /// Whether the two may talk.
+    /// Checks that the peer is compatible with this node.
     ///
     /// # Errors
     /// The other belongs to another cluster, or does not support the cluster version.
@@ -197,7 +197,7 @@ impl Hello {
     }
 
     /// # Errors
-    /// It is no first message, or one of another version.
+    /// The bytes are not a valid hello, or its version is unsupported.
     pub fn decode(mut bytes: Bytes) -> Result<(Self, Lane), HelloError> {
         let cut = |_| HelloError::Truncated;
         if bytes.try_get_u32_le().map_err(cut)? != MAGIC {
@@ -228,7 +228,7 @@ impl Hello {
             true => (false, 0),
             false => (bytes.try_get_u8().map_err(cut)? != 0, bytes.try_get_u64_le().map_err(cut)?),
         };
-        // Nodes of the version before end here.
+        // Hellos from the next older release end here.
         let serves = bytes.try_get_u8().is_ok_and(|serves| serves != 0);
         let view = if bytes.is_empty() { View::default() } else { View::take(&mut bytes)? };
         Ok((
@@ -375,7 +375,7 @@ pub(super) mod tests {
         assert_eq!(strange, HelloError::Magic);
     }
 
-    /// Fixtures of the wire format; see the README of this folder.
+    /// Fixtures of the wire format; see the README of this directory.
     #[test]
     fn the_hellos_of_both_versions_are_decoded() {
         let head = |version: u8| {

@@ -16,8 +16,8 @@ impl Lag {
     pub fn observe(&mut self, now: Instant, applied: u64, committed: u64, has_leader: bool) {
         if let Some((index, since)) = self.target {
             let is_late = now - since >= LAG_MAX;
-            // If no responding member has the entry either, none could serve clients better. A node
-            // that is already behind stays so until a leader says otherwise.
+            // If no responding member has the entry either, none could serve clients better. A
+            // lagging node stays lagging until a leader reports otherwise.
             if applied < index && (committed >= index || (self.is_behind && !has_leader)) {
                 self.is_behind |= is_late;
                 return;

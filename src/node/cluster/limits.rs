@@ -1,11 +1,11 @@
-//! All limits of this folder, each with its unit, its reason, and what happens when it is reached.
+//! Limits of the cluster module, each with its unit, reason and behaviour when reached.
 
 use std::time::Duration;
 
-/// Distance from a node's HTTP port to the port for other nodes, as in Nacos.
+/// Offset of the peer port from the HTTP port, as in Nacos.
 pub const PORT_OFFSET: u16 = 1_001;
 
-/// Shortest secret, in bytes: as many as an attacker cannot try.
+/// Minimum secret length in bytes, to resist brute force.
 pub const SECRET_BYTES_MIN: usize = 16;
 
 /// Members in a list. Every node has links to all others.
@@ -14,10 +14,10 @@ pub const MEMBERS_MAX: usize = 32;
 /// Bytes of one message: the largest command, and its envelope. A longer one ends the connection.
 pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
 
-/// Bytes that may wait to be sent on one connection. More are refused.
+/// Bytes queued for sending on one connection. Further messages are rejected.
 pub const QUEUE_BYTES_MAX: usize = 64 << 20;
 
-/// Calls without a response on one connection. More are refused.
+/// In-flight calls on one connection. Further calls are rejected.
 pub const CALLS_MAX: usize = 4_096;
 
 /// Requests of one connection that are handled at the same time. Further ones wait in the socket.
@@ -26,19 +26,20 @@ pub const REQUESTS_MAX: usize = 256;
 /// Connections whose handshake has not ended. Further ones are closed.
 pub const HANDSHAKES_MAX: usize = 32;
 
-/// Time for a connection, its handshake and the first message.
+/// Timeout for connecting, the TLS handshake and the hello.
 pub const HANDSHAKE: Duration = Duration::from_secs(3);
 
 /// Time for a connection and its handshake, after which the host's next address is tried as well.
 pub const NEXT_ADDRESS: Duration = Duration::from_millis(500);
 
-/// How long another node may take to tell about itself.
+/// Timeout of a hello request.
 pub const HELLO: Duration = Duration::from_secs(2);
 
 /// Pause after a failed connection.
 pub const RECONNECT: Duration = Duration::from_millis(100);
 
-/// A peer that acknowledges nothing for this time is gone. Shorter than an election.
+/// TCP user timeout: a peer that acknowledges nothing for this long is dead. Shorter than an
+/// election.
 pub const SILENCE: Duration = Duration::from_millis(3_000);
 
 /// Bytes read from a connection at a time: a whole TLS record.
@@ -66,17 +67,16 @@ pub const LAG_MAX: Duration = Duration::from_secs(8);
 /// Interval of repeated warnings.
 pub const WARN_EVERY: Duration = Duration::from_secs(30);
 
-/// How long a node may take to take in one message of changes. Then it counts as gone.
+/// Timeout for a peer to apply one message of changes; it is then considered unreachable.
 pub const COMPARE_PATIENCE: Duration = Duration::from_secs(5);
 
-/// Pause before a request is repeated that a core had no room for.
+/// Delay before retrying a request that a busy core rejected.
 pub const RETRY_BUSY: Duration = Duration::from_millis(2);
 
-/// How long another node may take to carry out a call. Its client tries another node sooner than it
-/// gives up.
+/// Timeout of a forwarded call. Short enough for the client to retry on another node.
 pub const CALL_PATIENCE: Duration = Duration::from_secs(2);
 
-/// Interval of looking which nodes answer, and which were silent for too long.
+/// Interval of checking which nodes are reachable and which have timed out.
 pub const MEMBERS_EVERY: Duration = Duration::from_millis(100);
 
 /// Time to connect a core link and have it admitted. Then the attempt is repeated.

@@ -1,5 +1,5 @@
-//! Calls to other nodes. Each node has one connection of each kind to each other node, made when
-//! there is something to send, and made again when it breaks.
+//! Calls to other nodes. There is one connection per peer and traffic class, opened on demand and
+//! reopened after a failure.
 
 use super::hello::{Hello, LocalNode};
 use super::limits::{CALLS_MAX, HELLO, PORT_OFFSET, RECONNECT};
@@ -18,11 +18,11 @@ use std::io;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-/// What the first byte of a request says it is for.
+/// The target service of a request, encoded in its first byte.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Service {
-    /// What the node tells about itself.
+    /// Returns the node's hello.
     Hello = 0,
     Raft = 1,
     /// Publications of the sender's clients.
@@ -51,7 +51,7 @@ impl Links {
         Rc::new(Self { me, secret, links: RefCell::default() })
     }
 
-    /// Sends a request to the node at `address`, whichever it is.
+    /// Sends a request to `address` without checking the node's identity.
     pub async fn ask(
         &self,
         address: &str,
@@ -72,7 +72,7 @@ impl Links {
         }
     }
 
-    /// What the node at `address` has last told about itself, if the connection stands.
+    /// The last hello of the node at `address`, if connected.
     pub fn hello(&self, address: &str, lane: Lane) -> Option<Hello> {
         let links = self.links.borrow();
         links.get(&(address.to_owned(), lane))?.hello.borrow().clone()
@@ -101,7 +101,7 @@ impl Links {
         Ok((stream, reader, hello))
     }
 
-    /// Ends all connections. The next ones tell the others what has changed about this node.
+    /// Closes all connections, so that new handshakes announce this node's changed identity.
     pub fn renew(&self) {
         for (_, link) in self.links.borrow_mut().drain() {
             link.outbox.close();
@@ -123,7 +123,8 @@ impl Links {
 impl Transport for Links {
     fn call(&self, to: u64, address: &str, lane: Lane, request: Bytes, max: Duration) -> Answering {
         let link = self.link(address, lane);
-        // The node there may be another one than a moment ago: one that has lost its disk.
+        // Include the expected member id: the node at this address may have lost its disk and
+        // identity.
         let mut message = Vec::with_capacity(8 + request.len());
         message.put_u64_le(to);
         message.put_slice(&request);
@@ -131,14 +132,14 @@ impl Transport for Links {
     }
 }
 
-/// One connection, whether it stands or not.
+/// The state of one peer connection, connected or not.
 #[derive(Default)]
 struct Link {
     outbox: Outbox,
     calls: RefCell<HashMap<u32, OnceSender<Result<Bytes, CallError>>>>,
     next_call: Cell<u32>,
     hello: RefCell<Option<Hello>>,
-    /// The first message of the last connection attempt, if it came from another cluster.
+    /// The hello of the last connection attempt, if it came from another cluster.
     foreign: RefCell<Option<Hello>>,
     /// When the last connection attempt ended, and its error.
     attempt: Cell<Option<(Instant, Option<io::ErrorKind>)>>,
@@ -185,7 +186,7 @@ impl Link {
         Err(CallError::Unanswered(why))
     }
 
-    /// Ends all calls with an error. Those that wait to be sent were not sent.
+    /// Fails all pending calls. Those still queued fail as not sent.
     fn fail_all(&self, why: &str) {
         let calls = self.calls.take();
         for (number, done) in calls {
@@ -212,7 +213,7 @@ impl Link {
     }
 }
 
-/// Makes the connection whenever there is something to send, until the link is closed.
+/// Connects whenever there is something to send, until the link is closed.
 async fn keep(
     link: Rc<Link>,
     address: String,
@@ -244,7 +245,7 @@ async fn keep(
     }
 }
 
-/// Connects, and exchanges the first messages.
+/// Connects and exchanges hellos.
 async fn greet(
     address: &str,
     lane: Lane,
@@ -260,7 +261,7 @@ async fn greet(
     Ok((stream, reader, hello))
 }
 
-/// Where a node listens for others: its address in the list of members, with another port.
+/// The peer address of a node: its member address with the peer port.
 ///
 /// # Errors
 /// The address has no valid port.

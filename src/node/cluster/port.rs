@@ -1,4 +1,4 @@
-//! The port for other nodes: accepts their connections and has their requests handled.
+//! The peer port: accepts connections from other nodes and dispatches their requests.
 
 use super::core_links::setup::Upgrade;
 use super::hello::{Hello, LocalNode};
@@ -22,11 +22,11 @@ use std::rc::Rc;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-/// A connection of another node.
+/// An inbound connection from another node.
 #[derive(Debug)]
 pub struct Visit {
     pub hello: Hello,
-    /// Rises with each connection that is accepted.
+    /// Increases with each accepted connection.
     pub connection: u64,
 }
 
@@ -37,7 +37,7 @@ pub trait Handler {
     /// A node requests that its connection becomes a core link.
     fn upgrade(&self, from: &Visit, upgrade: Upgrade);
 
-    /// A node's connection for changes of instances has ended.
+    /// Called when a peer's connection for instance changes has closed.
     fn left(&self, from: &Visit);
 }
 
@@ -53,7 +53,7 @@ pub struct Port {
     connections: Cell<u64>,
     /// Address and member id of the node on each open connection.
     clients: RefCell<BTreeMap<u64, (String, Option<u64>)>>,
-    /// Connections that were refused since the start.
+    /// Number of rejected connections.
     refused: Cell<u64>,
     warned: Cell<Option<Instant>>,
 }
@@ -72,7 +72,7 @@ impl Port {
         })
     }
 
-    /// Connections that were refused since the start.
+    /// Number of rejected connections since startup.
     pub fn refused(&self) -> u64 {
         self.refused.get()
     }
@@ -100,7 +100,7 @@ impl Port {
         }
     }
 
-    /// Counts a refused connection, and says why now and then.
+    /// Counts a rejected connection and logs the reason, rate-limited.
     fn refuse(&self, peer: SocketAddr, why: &str) {
         self.refused.set(self.refused.get() + 1);
         let is_due = self.warned.get().is_none_or(|last| now() >= last + WARN_EVERY);
@@ -134,7 +134,7 @@ impl Port {
         let mut reader = Reader::default();
         let (_, first) = reader.next(&stream).await?;
         let (hello, lane) = Hello::decode(first).map_err(io::Error::other)?;
-        // Answered even if the two do not fit: then the other side can say so, too.
+        // Reply even to an incompatible peer, so that it can report the mismatch too.
         send(&stream, 0, &self.me.hello().encode(lane)).await?;
         self.me.judge(&hello).map_err(io::Error::other)?;
         Ok((stream, reader, hello, lane))
@@ -197,7 +197,7 @@ impl Port {
     }
 }
 
-/// The responses of one connection, and the number of requests without one.
+/// The response queue of one connection, and its number of in-flight requests.
 #[derive(Default)]
 struct Answers {
     outbox: Outbox,

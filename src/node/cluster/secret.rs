@@ -1,8 +1,8 @@
 //! The secret that all nodes of a cluster share, and the TLS settings made from it.
 //!
-//! The secret determines an Ed25519 key. Each side of a connection proves that it has this key, and
-//! accepts no other (TLS 1.3 with raw public keys, RFC 7250). So there are no certificates to make,
-//! distribute or renew, and a recorded handshake is worth nothing.
+//! An Ed25519 key is derived from the secret. Each side proves that it has this key, and accepts no
+//! other (TLS 1.3 with raw public keys, RFC 7250). So there are no certificates to issue,
+//! distribute or renew, and a handshake cannot be replayed.
 
 use super::limits::SECRET_BYTES_MIN;
 use hmac::{Hmac, Mac};
@@ -30,7 +30,7 @@ const PKCS8_HEAD: [u8; 16] = [
     0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20,
 ];
 
-/// What the key is for. Another purpose would use another text.
+/// Domain separation label for the key derivation.
 const PURPOSE: &[u8] = b"nacre cluster key 1";
 
 /// The TLS settings for both sides of a connection between nodes.
@@ -42,7 +42,7 @@ pub struct Secret {
     keys: Vec<Vec<u8>>,
 }
 
-/// The secret in force; clones are the same one. A change counts for new connections.
+/// The active secret, shared by clones. A change applies to new connections.
 #[derive(Debug, Clone)]
 pub struct CurrentSecret(Rc<RefCell<Secret>>);
 
@@ -74,7 +74,7 @@ impl PartialEq for Secret {
 
 impl Eq for Secret {}
 
-/// Why a text is not a valid cluster secret.
+/// Why a string is not a valid cluster secret.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretError {
     #[error(
@@ -87,8 +87,8 @@ pub enum SecretError {
 }
 
 impl Secret {
-    /// Reads a secret: one line, or two while it is being changed. This node shows the first, and
-    /// accepts both from others.
+    /// Parses a secret: one line, or two during rotation. This node presents the first and accepts
+    /// both.
     ///
     /// # Errors
     /// It is too short.
@@ -135,7 +135,7 @@ fn key(secret: &[u8]) -> Result<Arc<CertifiedKey>, Error> {
     Ok(Arc::new(CertifiedKey::new(vec![CertificateDer::from(public)], key)))
 }
 
-/// Accepts peers that have the same secret, and nobody else.
+/// Accepts only peers that have the same secret.
 #[derive(Debug)]
 struct SameSecret {
     accepted: Vec<Vec<u8>>,

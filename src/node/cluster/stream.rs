@@ -39,7 +39,7 @@ impl Stream {
     async fn connect_to(address: SocketAddr, secret: &Secret) -> io::Result<Self> {
         let late = || io::Error::from(ErrorKind::TimedOut);
         let socket = within(HANDSHAKE, connect(address)).await.ok_or_else(late)??;
-        // Nobody looks at the name: the key alone decides.
+        // The name is not verified; only the key is.
         let name = ServerName::from(IpAddr::V4(Ipv4Addr::LOCALHOST));
         let tls = ClientConnection::new(secret.client.clone(), name).map_err(io::Error::other)?;
         Self::begin(socket, tls.into()).await
@@ -76,14 +76,14 @@ impl Stream {
                 return sent;
             }
             if let Err(error) = self.receive().await {
-                // Tell the peer why, if that is still possible.
+                // Try to send the TLS alert to the peer.
                 let _ = self.flush().await;
                 return Err(error);
             }
         }
     }
 
-    /// Reads what is there, at least one byte, and appends it to `bytes`.
+    /// Reads at least one byte and appends it to `bytes`.
     ///
     /// # Errors
     /// The connection is closed or broken.
@@ -108,7 +108,7 @@ impl Stream {
     /// The connection is broken.
     pub async fn write(&self, mut bytes: &[u8]) -> io::Result<()> {
         while !bytes.is_empty() {
-            // TLS takes no more than its buffer holds.
+            // rustls accepts only as much as its buffer holds.
             let taken = self.tls.borrow_mut().writer().write(bytes)?;
             bytes = &bytes[taken..];
             self.flush().await?;

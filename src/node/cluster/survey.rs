@@ -9,7 +9,7 @@ use nacre_storage::raft::Status;
 use std::fmt;
 use std::time::Instant;
 
-/// One moment's view of the cluster.
+/// A point-in-time view of the cluster.
 pub struct Survey<'a> {
     pub status: &'a Status,
     pub observations: &'a Observations,
@@ -180,8 +180,8 @@ impl<'a> Survey<'a> {
         }
     }
 
-    /// Only a single voter can have one. A learner whose log ends while the cluster had one voter
-    /// is merely behind.
+    /// Detects a history conflict, which only a single voter can have. A learner whose log ends
+    /// while the cluster had one voter is merely behind.
     pub fn conflict(&self) -> Option<HistoryConflict> {
         let voters = self.status.members.iter().filter(|(.., is_voter)| *is_voter);
         if !voters.map(|(node, ..)| *node).eq([self.status.node]) {

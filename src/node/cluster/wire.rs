@@ -1,5 +1,4 @@
-//! Messages on a connection: a length, the number of the call, the bytes. All numbers are
-//! little-endian.
+//! Message framing: length, call number, payload. Integers are little-endian.
 
 use super::limits::{MESSAGE_BYTES_MAX, QUEUE_BYTES_MAX};
 use super::stream::Stream;
@@ -14,7 +13,7 @@ use std::task::Poll;
 /// Bytes before each message.
 const HEAD_BYTES: usize = 8;
 
-/// Messages that wait to be sent. One task sends them, others add.
+/// The send queue of a connection. One task drains it; others enqueue.
 #[derive(Debug, Default)]
 pub struct Outbox {
     waiting: RefCell<VecDeque<(u32, Bytes)>>,
@@ -24,7 +23,7 @@ pub struct Outbox {
 }
 
 impl Outbox {
-    /// Adds a message. Returns false if too much is waiting.
+    /// Enqueues a message. Returns false if the queue is full.
     pub fn put(&self, call: u32, message: Bytes) -> bool {
         let bytes = self.bytes.get() + message.len();
         if bytes > QUEUE_BYTES_MAX {
@@ -36,7 +35,7 @@ impl Outbox {
         true
     }
 
-    /// Removes a message that was not sent yet. Returns whether it was there.
+    /// Removes an unsent message. Returns whether it was queued.
     pub fn take_back(&self, call: u32) -> bool {
         let mut waiting = self.waiting.borrow_mut();
         let Some(at) = waiting.iter().position(|(of, _)| *of == call) else { return false };

@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
-/// The file in the Raft folder that keeps a diverged node out of service across restarts.
+/// The file in the Raft directory that keeps a diverged node out of service across restarts.
 const MARKER: &str = "diverged";
 
 /// Interval of querying the members whose digest is still missing.
@@ -47,7 +47,7 @@ pub async fn propose_checks(durable: Rc<Durable>, group: Group<Replica>, interva
 /// Compares this node's digests with those of the other members, and reports the result.
 pub struct Checker {
     pub group: Group<Replica>,
-    /// The folder of the Raft files.
+    /// The directory of the Raft files.
     pub folder: PathBuf,
     pub readiness: Readiness,
     pub members: Members,
@@ -153,13 +153,13 @@ impl Checker {
     }
 }
 
-/// Whether the store in `folder` was found to have diverged.
+/// Whether the store in `dir` is marked as diverged.
 ///
 /// # Errors
 /// The marker file cannot be read.
 pub fn is_marked_diverged(folder: &Path, identity: Identity) -> io::Result<bool> {
     match fs::read(folder.join(MARKER)) {
-        // The marker of another cluster id predates a recovery, which made this data the truth.
+        // A marker with another cluster id predates a recovery, which made this data authoritative.
         // An incomplete marker counts.
         Ok(bytes) => Ok(marker_text(identity).as_bytes().starts_with(&bytes)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),

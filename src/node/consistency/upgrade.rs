@@ -37,7 +37,7 @@ async fn try_raise(group: &Group<Replica>, current: u16) -> Vec<String> {
     let is_blocking = |node| versions.get(node).is_none_or(|version| *version <= current);
     let blocking = roster.peers.iter().filter(|(node, _)| is_blocking(*node));
     let blocking: Vec<String> = blocking.map(|(_, address)| address.clone()).collect();
-    // A member that was added during the query has not been asked.
+    // A member that was added during the query has not reported its version.
     if blocking.is_empty() && !roster.voters.is_empty() && group.roster() == roster {
         let version = versions.into_values().fold(group.max_version(), u16::min);
         if let Err(error) = group.put(Command::RaiseVersion { version }.encode()).await {

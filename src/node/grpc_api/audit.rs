@@ -92,7 +92,7 @@ fn describe(
     Some(audited)
 }
 
-/// A resource as the parameters of the equivalent HTTP request.
+/// Formats a resource as the parameters of the equivalent HTTP request.
 pub fn named(resource: &Resource<'_>) -> String {
     let Resource::Item { namespace, group, kind, name } = *resource else { return String::new() };
     let key = match kind {

@@ -8,7 +8,7 @@ pub const UNARY: Method = Method { id: 0, kind: Kind::Unary };
 /// `/BiRequestStream/requestBiStream`: setup and acks in, pushes out.
 pub const STREAM: Method = Method { id: 1, kind: Kind::Bidi };
 
-/// The method of a path; `None` is answered `UNIMPLEMENTED`.
+/// The method of a path; `None` results in `UNIMPLEMENTED`.
 pub fn method(path: &[u8]) -> Option<Method> {
     match path {
         b"/Request/request" => Some(UNARY),

@@ -1,6 +1,6 @@
-//! Services that generic gRPC tools expect from every server: health (`grpc.health.v1`) for load
-//! balancers and probes, reflection for tools such as grpcurl. They need no Nacos setup and no
-//! login: they show the schema and whether the server serves, nothing that is stored.
+//! Standard gRPC services: health (`grpc.health.v1`) for load balancers and probes, and reflection
+//! for tools such as grpcurl. They need neither connection setup nor authentication, and expose
+//! only the schema and the serving status.
 
 use super::is_service_enabled;
 use nacre_proto::standard::health::{
@@ -24,7 +24,7 @@ pub const WATCH: Method = Method { id: 4, kind: Kind::Bidi };
 /// `ServerReflection/ServerReflectionInfo`, both versions.
 const REFLECT: Method = Method { id: 5, kind: Kind::Bidi };
 
-/// What a call is answered with.
+/// The response to one message of a call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
     /// The response of a unary call, serialized.
@@ -53,7 +53,7 @@ pub fn method(path: &[u8], reflection: bool) -> Option<Method> {
     }
 }
 
-/// Answers one message of a call. `serves`: the node has started and is not stopping.
+/// Handles one message of a call. `serves`: the node has started and is not stopping.
 pub fn answer(method: Method, message: &[u8], serves: bool, mode: FunctionMode) -> Answer {
     let schema = schema(mode);
     match method {
@@ -71,9 +71,9 @@ pub fn answer(method: Method, message: &[u8], serves: bool, mode: FunctionMode) 
     }
 }
 
-/// What a stream is answered with when the client has sent everything.
+/// The response when the client half-closes a stream.
 pub fn half_closed(method: Method) -> Option<Answer> {
-    // A health watch goes on: its one request has just ended.
+    // A health watch continues after its single request.
     (method == REFLECT).then_some(Answer::Finish)
 }
 
@@ -117,7 +117,7 @@ fn is_known(schema: &Schema, service: &str) -> bool {
     service.is_empty() || schema.services().iter().any(|known| known == service)
 }
 
-/// Read at the first use: most nodes are never asked for it.
+/// Parsed on first use, because most nodes never need it.
 fn schema(mode: FunctionMode) -> &'static Schema {
     static SCHEMAS: [OnceLock<Schema>; 3] = [const { OnceLock::new() }; 3];
     SCHEMAS[mode as usize].get_or_init(|| {

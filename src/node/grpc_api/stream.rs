@@ -1,5 +1,5 @@
 //! Translates payloads of the bidirectional stream into messages for the shard. Invalid ones are
-//! dropped (`grpc-protocol.md` 5: the stream stays open and nothing is answered).
+//! dropped (`grpc-protocol.md` 5: the stream stays open and no response is sent).
 
 use nacre_proto::link::{Ack, ConnectionSetupRequest};
 use nacre_proto::payload::PayloadView;

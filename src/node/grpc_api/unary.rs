@@ -1,4 +1,4 @@
-//! Translates unary payloads into messages for the shard, or answers them at once: the rows of
+//! Translates unary payloads into messages for the shard, or responds immediately for the rows of
 //! `grpc-protocol.md` 4 that do not depend on the connection.
 
 use super::audit::is_durable_write;
@@ -26,16 +26,16 @@ use std::rc::Rc;
 pub enum Unary<'a> {
     /// The shard handles the request.
     Message(Message<'a>),
-    /// The same for a request that creates a subscription or registers ephemeral instances. The
-    /// shard must first be told the authenticated user of the connection: see [`user_message`].
+    /// A request that creates a subscription or registers ephemeral instances. The shard must first
+    /// receive the connection's authenticated user: see [`user_message`].
     Subscription(Rc<Claims>, Message<'a>),
-    /// Refused or answered without the shard.
+    /// A response or rejection that does not involve the shard.
     Answer(Body),
-    /// The password thread must decide on these first; then the payload is translated again.
+    /// The password thread must verify these credentials; then the payload is translated again.
     MustProve(Kept),
-    /// Likewise for the policy service, which must answer these.
+    /// The policy service must decide these checks; then the payload is translated again.
     MustConsult(Vec<Option<Question>>),
-    /// A request of the AI registry, which a task answers.
+    /// A request of the AI registry, handled by a task.
     Ai,
     /// Not a payload: the gRPC call fails with this text.
     Malformed(String),
@@ -44,11 +44,11 @@ pub enum Unary<'a> {
 /// How a gRPC request is authenticated.
 #[derive(Debug, Clone, Copy)]
 pub enum Gate<'g> {
-    /// By the core's authentication.
+    /// By the core's authenticator.
     Authenticator(&'g Authenticator, Now),
-    /// The same, after the policy service has answered.
+    /// By the authenticator, with the decisions of the policy service.
     Consulted(&'g Authenticator, Now, &'g [bool]),
-    /// Already refused: the password is wrong, or could not be compared.
+    /// Already denied: the password is wrong or could not be verified.
     Denied(Denial),
 }
 
@@ -150,7 +150,8 @@ fn large_request<'a>(
     request(conn, stream, kind, gate, view)
 }
 
-/// Handles a type that has a handler. Its body is parsed before rights are checked, as in Nacos.
+/// Handles a type that has a handler. Its body is parsed before permissions are checked, as in
+/// Nacos.
 fn request<'a>(
     conn: ConnKey,
     stream: u32,
@@ -219,7 +220,7 @@ mod tests {
     use nacre_proto::payload::encode_head;
     use nacre_shards::key::{Core, Home};
 
-    /// These tests use requests that are answered before rights are checked.
+    /// These tests use requests that are handled before permissions are checked.
     const OFF: Gate<'static> = Gate::Denied(Denial::Forbidden);
     const CONN: ConnKey = ConnKey { home: Home(Core(0)), slot: 7, generation: 1 };
 
@@ -254,7 +255,7 @@ mod tests {
         }
     }
 
-    /// A starting server refuses everything, including ServerCheck and unknown types.
+    /// A starting server rejects everything, including ServerCheck and unknown types.
     #[test]
     fn a_starting_server_says_so_to_everything_but_peers() {
         for kind in ["ServerCheckRequest", "HealthCheckRequest", "InstanceRequest", "NoSuch"] {

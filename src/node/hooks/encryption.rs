@@ -1,8 +1,7 @@
 //! Encrypted configs (`wire/plugins.md` 3): dataIds `cipher-aes-…`.
 //!
-//! Clients of gRPC encrypt and decrypt themselves, so the store has what they sent. For readers and
-//! writers over HTTP, which cannot, the server does it. A config that was stored in plain text has
-//! no key and stays as it is.
+//! gRPC clients encrypt and decrypt themselves, so their content is stored as sent. For HTTP
+//! clients the server does it. A config stored as plaintext has no key and is left unchanged.
 
 mod aes;
 
@@ -10,7 +9,7 @@ use nacre_shards::config::entry::{Entry, Variant};
 use nacre_shards::config::md5::Md5;
 use std::borrow::Cow;
 
-/// What a dataId starts with if its content is encrypted; the name of the algorithm follows.
+/// The dataId prefix of encrypted configs; the algorithm name follows.
 const PREFIX: &str = "cipher-";
 
 /// An encrypted content, as it is stored.
@@ -21,16 +20,16 @@ pub struct Encrypted {
     pub key: String,
 }
 
-/// Whether the dataId asks for the algorithm that this server has.
+/// Whether the dataId selects the supported algorithm.
 pub fn is_meant(data_id: &str) -> bool {
     data_id.strip_prefix(PREFIX).is_some_and(|rest| rest.split('-').next() == Some(aes::NAME))
 }
 
-/// Encrypts a content that is published without a key. `None` if it is stored as given: the dataId
-/// does not ask for encryption, or the content is blank, which is refused later.
+/// Encrypts a content that is published without a key. `None` if it is stored unchanged: the dataId
+/// does not select encryption, or the content is blank, which is rejected later.
 ///
-/// If the config has the same content already, its present text and key are used again: otherwise
-/// each repetition of a publish would look like a change.
+/// If the content is unchanged, the current ciphertext and key are reused, so that a repeated
+/// publish is not a change.
 pub fn encrypt(data_id: &str, content: &str, now: Option<&Variant>) -> Option<Encrypted> {
     if !is_meant(data_id) || content.trim().is_empty() {
         return None;
@@ -77,10 +76,10 @@ pub fn is_opaque_variant(data_id: &str, variant: &Variant) -> bool {
     !key.is_empty() && is_opaque(data_id, key, &variant.content())
 }
 
-/// The MD5 under which the store knows the copy of a reader.
+/// Maps a client's MD5 of the plaintext to the MD5 of the stored ciphertext.
 ///
-/// The MD5 of an encrypted config is that of the stored text, as in Nacos. A reader over HTTP has
-/// the readable text and may send the MD5 of that. `None` if it has to be compared as sent.
+/// As in Nacos, the MD5 of an encrypted config is that of the ciphertext, but an HTTP client may
+/// send the MD5 of the plaintext. `None` if it must be compared as sent.
 pub fn stored_md5(entry: &Entry, given: &str) -> Option<String> {
     let data_id = entry.key.name().data_id;
     if !is_meant(data_id) {

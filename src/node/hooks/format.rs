@@ -1,7 +1,7 @@
-//! Whether a content has the format of its type (`wire/plugins.md` 8.3).
+//! Validates a config's content against its type (`wire/plugins.md` 8.3).
 //!
-//! Only what cannot be read at all is refused. Nacos' plugin also refuses YAML whose top is a list,
-//! several YAML documents in one file, and every content of type `toml` or `unset`.
+//! Only unparsable content is rejected. Nacos' plugin also rejects YAML with a top-level list,
+//! multi-document YAML, and all content of type `toml` or `unset`.
 
 mod json;
 mod toml;
@@ -13,10 +13,10 @@ use nacre_proto::properties;
 use std::collections::HashMap;
 use std::fmt;
 
-/// Problems listed of one content.
+/// Maximum number of problems reported per content.
 const PROBLEMS_MAX: usize = 100;
 
-/// What is wrong with a content, and where.
+/// A format problem and its position.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
     /// Counted from 1.
@@ -66,8 +66,8 @@ pub fn check(of_type: &str, content: &str, deadline: Deadline) -> Result<(), For
     checked.map_err(FormatError)
 }
 
-/// What a person who writes a content should know. This is more than [`check`] refuses: keys that
-/// are there twice, and TOML, which Nacos takes as free text.
+/// Lists problems for the author of a content. Stricter than [`check`]: it also reports duplicate
+/// keys, and checks TOML, which Nacos treats as free text.
 pub fn problems(of_type: &str, content: &str, deadline: Deadline) -> Vec<Problem> {
     let first = |checked: Result<(), Problem>| checked.err().into_iter().collect();
     match of_type.trim() {
@@ -99,7 +99,7 @@ fn line_of(content: &str, number: usize) -> &str {
     content.lines().nth(number.saturating_sub(1)).unwrap_or_default()
 }
 
-/// Keys of which only the last value counts.
+/// Finds duplicate keys, of which only the last value takes effect.
 fn repeated(content: &str) -> Result<Vec<Problem>, Problem> {
     let (mut seen, mut problems) = (HashMap::new(), Vec::new());
     let (mut texts, mut consumed) = (content.lines(), 0);

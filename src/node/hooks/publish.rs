@@ -1,4 +1,4 @@
-//! What happens to a config on its way from a writer without a Nacos SDK to the store.
+//! Validates and encrypts configs published by clients other than the Nacos SDKs.
 
 use super::{Plugins, encryption, format};
 use crate::jobs::{self, Deadline, JobError};
@@ -14,8 +14,7 @@ use nacre_shards::message::config::{BatchAction, BatchRequest};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Bytes of a content that a core checks itself, in a fraction of a millisecond; longer ones are
-/// checked in a job.
+/// Contents up to this size are checked inline, in under a millisecond; larger ones in a job.
 const CHECKED_AT_ONCE_BYTES: usize = 16 * 1024;
 
 const KEY: &str = "encryptedDataKey";
@@ -23,13 +22,13 @@ const KEY: &str = "encryptedDataKey";
 type Request = ConfigPublishRequest<'static>;
 
 impl Plugins {
-    /// Checks the format of the content, then encrypts it if that is meant.
+    /// Checks the format of the content, then encrypts it if the dataId selects encryption.
     ///
     /// # Errors
     /// The content does not have the format of its type.
     pub async fn prepare(&self, tables: &Tables, request: &mut Request) -> Result<(), Refused> {
         let has_key = request.addition.get(KEY).is_some_and(|key| !key.trim().is_empty());
-        // What a writer has encrypted cannot be looked into, and is stored as it is.
+        // Content encrypted by the client cannot be inspected, and is stored unchanged.
         if has_key {
             return Ok(());
         }

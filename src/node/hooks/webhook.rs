@@ -1,9 +1,8 @@
-//! Tells an address of the operator's choice about every change of a config (`wire/plugins.md`
-//! 8.1).
+//! Posts every config change to a configured URL (`wire/plugins.md` 8.1).
 //!
-//! The node that took the write sends the event, after the write is on disk and shown. Events are
-//! sent one after the other, so those of a config arrive in order. While the address does not
-//! answer they wait; when too many wait, the oldest are dropped.
+//! The node that accepted the write sends the event, once the write is durable and visible. Events
+//! are sent sequentially, so those of a config arrive in order. They are queued while the receiver
+//! is unreachable; on overflow the oldest are dropped.
 
 pub mod event;
 mod post;
@@ -20,17 +19,17 @@ pub use sign::Secret;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
     pub address: Address,
-    /// UTF-16 units of a content that an event has.
+    /// Maximum length of the content in an event, in UTF-16 units.
     pub content_units_max: usize,
     pub format: Format,
     pub secret: Option<Secret>,
 }
 
-/// The form of an event.
+/// The payload format of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
-    /// That of Nacos' plugin.
+    /// The format of Nacos' plugin.
     Nacos,
-    /// CloudEvents 1.0 as JSON, with the form of Nacos as its data.
+    /// CloudEvents 1.0 as JSON, with the Nacos payload as its data.
     CloudEvents,
 }

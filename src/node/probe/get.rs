@@ -1,4 +1,4 @@
-//! A minimal HTTP client: sends one GET and reads the status of the answer.
+//! A minimal HTTP client: sends one GET and reads the response status.
 
 use super::limits::{ANSWER_BYTES_MAX, READ_BYTES};
 use super::peer::{Peer, of_error};
@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 
 /// The position of the code in a status line: `HTTP/1.1 200 `.
 const CODE_AT: usize = 9;
-/// Bytes needed to read the status: the code, and what ends it.
+/// Bytes needed to parse the status: up to the code and its delimiter.
 const JUDGED_BYTES: usize = CODE_AT + 4;
 
 /// The bytes of the request.
@@ -46,7 +46,7 @@ pub(super) async fn status(
     Ok((digit(CODE_AT) * 100 + digit(CODE_AT + 1) * 10 + digit(CODE_AT + 2), filled))
 }
 
-/// True if an HTTP/1 answer can begin like this.
+/// True if this is a valid prefix of an HTTP/1 response.
 fn could_be_answer(start: &[u8]) -> bool {
     start.iter().enumerate().all(|(at, byte)| match at {
         0..=6 => *byte == b"HTTP/1."[at],

@@ -14,13 +14,13 @@ use std::time::Duration;
 /// A non-blocking connection.
 pub(super) type Peer = Pollable<TcpStream>;
 
-/// This node's side of a protocol, without I/O.
+/// The client side of a protocol, without I/O.
 pub(super) trait Conversation {
-    /// Takes what has arrived. What must be sent back is appended to `out`. `None`: more is needed.
+    /// Processes received bytes and appends any reply to `out`. `None`: more input is needed.
     fn take(&mut self, bytes: &[u8], out: &mut Vec<u8>) -> Option<Outcome>;
 }
 
-/// Runs a check. Takes at most [`CONNECT_MS`] and [`ANSWER_MS`] or [`QUERY_MS`], or `GRPC_MS`.
+/// Runs a check. Takes at most [`CONNECT_MS`] plus [`RESPONSE_MS`] or [`QUERY_MS`], or `GRPC_MS`.
 pub(super) async fn ask(to: SocketAddr, probe: &Probe) -> Outcome {
     if !open_files::admit_outbound() {
         return Outcome::Unable;
@@ -43,7 +43,7 @@ pub(super) async fn ask(to: SocketAddr, probe: &Probe) -> Outcome {
     let Probe::Get(get) = probe else { return Outcome::Passed };
     match within(answer, get::status(&peer, to, get)).await {
         Some(Ok((status, read))) => {
-            // The status counts even if the rest of the answer does not arrive in time.
+            // The status counts even if the rest of the response does not arrive in time.
             let _ = within(answer, get::drain(&peer, read)).await;
             judge(status, get)
         }
@@ -63,14 +63,14 @@ async fn converse(peer: Peer, with: &mut impl Conversation) -> io::Result<(Outco
             count => with.take(&chunk[..count], &mut out),
         };
         if let Some(outcome) = outcome {
-            // A last word, which the peer may not want any more.
+            // Best effort: the peer may already have closed the connection.
             let _ = get::send(&peer, &out).await;
             return Ok((outcome, peer));
         }
     }
 }
 
-/// The outcome of a conversation, or why there was none in time.
+/// Closes the connection and maps errors and timeouts to an outcome.
 async fn end(ended: Option<io::Result<(Outcome, Peer)>>) -> Outcome {
     match ended {
         Some(Ok((outcome, peer))) => {
@@ -82,7 +82,7 @@ async fn end(ended: Option<io::Result<(Outcome, Peer)>>) -> Outcome {
     }
 }
 
-/// Ends a connection that the peer would keep: it closes its side first, so that nothing is reset.
+/// Closes gracefully: shuts down the write side and drains, so that the connection is not reset.
 pub(super) async fn leave(peer: &Peer) {
     let answer = Duration::from_millis(ANSWER_MS);
     if peer.get_ref().shutdown(Shutdown::Write).is_ok() {
@@ -90,7 +90,7 @@ pub(super) async fn leave(peer: &Peer) {
     }
 }
 
-/// The rules of Nacos, and [`PREFER_MINIMAL`]. Redirects are not followed.
+/// Maps a status to an outcome by Nacos' rules and [`PREFER_MINIMAL`]. Redirects are not followed.
 fn judge(status: u16, get: &Get) -> Outcome {
     let is_minimal = |header: &str| header.eq_ignore_ascii_case(PREFER_MINIMAL);
     match status {
@@ -101,8 +101,8 @@ fn judge(status: u16, get: &Get) -> Outcome {
     }
 }
 
-/// Tells errors of the instance from those of this node: an instance must not become unhealthy
-/// because this node lacks descriptors or ports.
+/// Separates the instance's errors from local ones: an instance must not become unhealthy because
+/// this node lacks descriptors or ports.
 pub(super) fn of_error(error: io::Error) -> Outcome {
     match error.raw_os_error().map(Errno::from_raw_os_error) {
         Some(Errno::CONNREFUSED) => Outcome::Refused,

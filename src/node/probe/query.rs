@@ -1,8 +1,8 @@
 //! A minimal client of MySQL and MariaDB: one login and one command. No I/O.
 //!
-//! The connection is encrypted if the server offers it, as by Nacos' client, with whatever
-//! certificate: those of databases have no address. So the password itself is sent only then, and
-//! otherwise only what proves it.
+//! Like Nacos' client, it uses TLS if the server offers it and accepts any certificate, because
+//! database certificates contain no address. The password is sent only over TLS; otherwise a
+//! challenge response is sent.
 
 use super::limits::QUERY_ANSWER_BYTES_MAX;
 use super::peer::Conversation;
@@ -14,24 +14,23 @@ use rustls::pki_types::ServerName;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::IpAddr;
 
-/// Bytes before each packet: three for its length, one for its number.
+/// Packet header: three bytes of length and one of sequence number.
 const HEAD_BYTES: usize = 4;
 
-/// What both sides can do, by the bits of the protocol: long passwords, the protocol of 4.1, TLS,
-/// the logins of 4.1, named ways to log in.
+/// Capability flags of the protocol.
 const LONG_PASSWORD: u32 = 1;
 const PROTOCOL_41: u32 = 1 << 9;
 const TLS: u32 = 1 << 11;
 const SECURE_CONNECTION: u32 = 1 << 15;
 const PLUGIN_AUTH: u32 = 1 << 19;
 
-/// The largest packet that is announced; none is.
+/// The maximum packet size announced to the server.
 const PACKET_BYTES_MAX: u32 = 1 << 24;
 
-/// The number of utf8mb4_general_ci.
+/// The collation id of utf8mb4_general_ci.
 const UTF8MB4: u8 = 45;
 
-/// Ways to log in.
+/// Authentication plugins.
 const NATIVE: &[u8] = b"mysql_native_password";
 const CACHING_SHA2: &[u8] = b"caching_sha2_password";
 
@@ -39,7 +38,7 @@ const CACHING_SHA2: &[u8] = b"caching_sha2_password";
 const QUIT: u8 = 1;
 const QUERY: u8 = 3;
 
-/// First bytes of answers.
+/// First bytes of response packets.
 const OK: u8 = 0x00;
 const MORE: u8 = 0x01;
 const FILE_WANTED: u8 = 0xFB;
@@ -49,15 +48,15 @@ const ERROR: u8 = 0xFF;
 /// With [`END`] a packet is shorter than this; a longer one is a row.
 const END_BYTES_MAX: usize = 9;
 
-/// Where the conversation is.
+/// The protocol state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
     Greeting,
     Login,
     Answer,
-    /// Descriptions of the columns.
+    /// Column definitions.
     Columns,
-    /// How many there were.
+    /// The number of rows so far.
     Rows(usize),
 }
 
@@ -66,11 +65,11 @@ pub(super) struct Session<'a> {
     query: &'a Query,
     to: IpAddr,
     stage: Stage,
-    /// What the server wants the password to be mixed with.
+    /// The server's authentication challenge.
     nonce: Vec<u8>,
-    /// What has arrived and was not looked at, without encryption.
+    /// Decrypted input that is not parsed yet.
     input: Vec<u8>,
-    /// All bytes so far.
+    /// Total bytes received.
     read: usize,
     tls: Option<Box<ClientConnection>>,
 }
@@ -81,7 +80,7 @@ impl<'a> Session<'a> {
         Self { query, to, stage: Stage::Greeting, nonce, input, read: 0, tls: None }
     }
 
-    /// Looks at all whole packets. Answers are appended to `said`.
+    /// Handles all complete packets. Replies are appended to `output`.
     fn take_packets(&mut self, said: &mut Said) -> Option<Outcome> {
         let input = std::mem::take(&mut self.input);
         let mut rest = &input[..];
@@ -94,7 +93,7 @@ impl<'a> Session<'a> {
                 return Some(outcome);
             }
             if said.plain > 0 && !rest.is_empty() {
-                // Nothing may follow before the handshake: somebody has put it there.
+                // Plaintext before the TLS handshake could have been injected.
                 return Some(Outcome::Broken);
             }
         }
@@ -112,7 +111,7 @@ impl<'a> Session<'a> {
             Stage::Greeting => self.greet(packet, said).ok_or(Outcome::Broken)?,
             Stage::Login => self.log_in(first, packet, said)?,
             Stage::Answer if first == OK => return Err(Outcome::Passed),
-            // A server could ask for a file of this machine.
+            // Never send a local file to the server.
             Stage::Answer if first == FILE_WANTED => return Err(Outcome::Broken),
             Stage::Answer => self.stage = Stage::Columns,
             Stage::Columns if is_end(packet) => self.stage = Stage::Rows(0),
@@ -134,13 +133,13 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    /// Reads the server's greeting and begins the login. `None`: it is none.
+    /// Parses the server's greeting and starts the login. `None` if it is invalid.
     fn greet(&mut self, packet: &[u8], said: &mut Said) -> Option<()> {
         let (version, rest) = packet.split_first()?;
         let end = rest.iter().position(|byte| *byte == 0)?;
         let rest = rest.get(end + 1..)?;
-        // A number of the connection, 8 bytes of the nonce and a 0, what the server can do in two
-        // halves, 3 bytes between them, the length of the nonce and 10 unused bytes.
+        // Connection id, 8 bytes of the nonce and a 0, the capabilities in two halves with 3 bytes
+        // between them, the length of the nonce, and 10 reserved bytes.
         let (fixed, rest) = rest.split_first_chunk::<31>()?;
         let able = u32::from_le_bytes([fixed[13], fixed[14], fixed[18], fixed[19]]);
         if *version != 10 || able & PROTOCOL_41 == 0 || able & SECURE_CONNECTION == 0 {
@@ -150,7 +149,7 @@ impl<'a> Session<'a> {
         let nonce_end = usize::from(fixed[20]).saturating_sub(8).max(13);
         let plugin = rest.get(nonce_end..).unwrap_or_default();
         let plugin = plugin.split(|byte| *byte == 0).next().unwrap_or_default();
-        // Another one is asked for if this is not the user's.
+        // The server requests an auth switch if the user has another plugin.
         let plugin = if plugin == CACHING_SHA2 { CACHING_SHA2 } else { NATIVE };
         let mut flags = LONG_PASSWORD | PROTOCOL_41 | SECURE_CONNECTION | able & PLUGIN_AUTH;
         if able & TLS != 0 {
@@ -171,7 +170,7 @@ impl<'a> Session<'a> {
         Some(())
     }
 
-    /// What proves the password. `None`: this way to log in is not known here.
+    /// The challenge response for the password. `None`: the plugin is unsupported.
     fn proof(&self, plugin: &[u8]) -> Option<Vec<u8>> {
         let algorithm = match plugin {
             NATIVE => &SHA1_FOR_LEGACY_USE_ONLY,
@@ -199,7 +198,7 @@ impl<'a> Session<'a> {
                 said.packet(&[&[QUERY], self.query.command.as_bytes()].concat());
                 self.stage = Stage::Answer;
             }
-            // Another way to log in, with another nonce.
+            // Auth switch request: another plugin and nonce.
             END => {
                 let mut texts = packet[1..].splitn(2, |byte| *byte == 0);
                 let plugin = texts.next().unwrap_or_default();
@@ -207,9 +206,9 @@ impl<'a> Session<'a> {
                 self.nonce.truncate(20);
                 said.packet(&self.proof(plugin).ok_or(Outcome::DatabaseError)?);
             }
-            // The server knows the proof, and goes on by itself.
+            // Fast authentication succeeded; an OK packet follows.
             MORE if packet.get(1) == Some(&3) => {}
-            // It needs the password, once after each of its starts.
+            // Full authentication, needed once after each server restart.
             MORE if packet.get(1) == Some(&4) && self.tls.is_some() => {
                 said.packet(&[self.query.password.as_bytes(), &[0]].concat());
             }
@@ -219,7 +218,7 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    /// Takes what has arrived, without its encryption.
+    /// Appends received bytes to the input, decrypting them if TLS is active.
     fn open(&mut self, mut bytes: &[u8]) -> io::Result<()> {
         let Some(tls) = &mut self.tls else {
             self.input.extend_from_slice(bytes);
@@ -260,7 +259,7 @@ impl Conversation for Session<'_> {
             return outcome;
         };
         out.extend_from_slice(&said.bytes[..said.plain]);
-        // Kept by the library until the handshake is over.
+        // rustls buffers this until the handshake completes.
         let sealed = tls.writer().write_all(&said.bytes[said.plain..]);
         while tls.wants_write() {
             if tls.write_tls(out).is_err() {
@@ -275,7 +274,7 @@ impl Conversation for Session<'_> {
 #[derive(Debug, Default)]
 struct Said {
     bytes: Vec<u8>,
-    /// Bytes at the beginning that are sent without encryption, since it begins behind them.
+    /// Length of the prefix that is sent in plaintext, before TLS starts.
     plain: usize,
     /// The number of the next packet.
     number: u8,
@@ -290,7 +289,7 @@ impl Said {
     }
 }
 
-/// The beginning of a login, which alone asks for encryption.
+/// The fixed prefix of the handshake response. Sent alone, it is the SSL request.
 fn head(flags: u32) -> Vec<u8> {
     let mut head = flags.to_le_bytes().to_vec();
     head.extend_from_slice(&PACKET_BYTES_MAX.to_le_bytes());
@@ -307,7 +306,7 @@ fn is_end(packet: &[u8]) -> bool {
     packet[0] == END && packet.len() < END_BYTES_MAX
 }
 
-/// A column of a row, if it and those before it are texts of less than 251 bytes.
+/// A column of a row, if it and those before it are strings of less than 251 bytes.
 fn text_at(mut row: &[u8], column: usize) -> Option<&[u8]> {
     for at in 0..=column {
         let (length, rest) = row.split_first()?;

@@ -185,7 +185,7 @@ fn errors_of_this_node_blame_nobody() {
     }
 }
 
-/// Many checks at once, through the prober: each has exactly one result.
+/// Runs many concurrent checks through the prober: each has exactly one result.
 #[test]
 fn every_probe_has_one_outcome() {
     const PROBES: usize = 200;

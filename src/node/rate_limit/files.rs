@@ -1,5 +1,5 @@
-//! The files of the rules (`wire/plugins.md` 7.2): `tps/<point>` and `connection/limitRule`. They
-//! are read again while the node runs, and written by who changes a rule over the HTTP API.
+//! The rule files (`wire/plugins.md` 7.2): `tps/<point>` and `connection/limitRule`. They are
+//! reloaded at run time, and written when a rule is changed through the HTTP API.
 
 use super::{Limits, Point, Rule};
 use nacre_runtime::executor::now;
@@ -15,10 +15,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Bytes of a file; a rule has about a hundred.
+/// Maximum file size in bytes; a rule has about a hundred.
 const FILE_BYTES_MAX: u64 = 64 * 1024;
 
-/// The files of one node, and what was read last.
+/// The rule files of one node, and their last loaded contents.
 #[derive(Debug)]
 pub struct Files {
     directory: PathBuf,
@@ -27,7 +27,7 @@ pub struct Files {
     looked_at: Instant,
 }
 
-/// What a file is about.
+/// What a rule applies to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Place {
     Point(Point),
@@ -43,7 +43,7 @@ impl Place {
     }
 }
 
-/// Members that are not listed here, such as the rules by key of 2.0, are ignored.
+/// Unknown fields, such as the per-key rules of 2.0, are ignored.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct PointFile {
@@ -67,12 +67,11 @@ struct ConnectionFile {
     monitor_ip_list: Option<Vec<String>>,
 }
 
-/// The rule for connections.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Connections {
     max: i64,
     watched: Vec<IpAddr>,
-    /// Members of the list that are no addresses.
+    /// List entries that are not IP addresses.
     unknown: Vec<String>,
 }
 
@@ -98,10 +97,10 @@ pub enum RuleError {
     Write { path: PathBuf, source: io::Error },
 }
 
-/// Checks a rule, keeps it in its file, and puts it in force. A blank text ends the rule.
+/// Validates, saves and applies a rule. An empty string removes the rule.
 ///
 /// # Errors
-/// It is no rule, or the file cannot be written. Then the rule before it stays.
+/// The rule is invalid or the file cannot be written. The previous rule then stays active.
 pub fn put(directory: &Path, limits: &Limits, place: Place, text: &str) -> Result<(), RuleError> {
     let path = place.path(directory);
     let keep = || {
@@ -165,8 +164,8 @@ impl Files {
         Self { directory, limits, known: HashMap::new(), looked_at: now() }
     }
 
-    /// Reads the files and applies those that have changed. A rule that cannot be read is reported
-    /// once, and the one before stays. A file that is gone or blank ends its rule.
+    /// Reloads the files and applies those that changed. An invalid rule is reported once, and the
+    /// previous one stays active. A missing or blank file removes its rule.
     pub fn look(&mut self) {
         let now = now();
         self.limits.measure(now.duration_since(self.looked_at));
@@ -200,7 +199,7 @@ impl Files {
     ) {
         let text = read(&path).map_err(|error| error.to_string());
         let before = self.known.get(&path);
-        // At the start there is no rule, as without a file.
+        // Initially there is no rule, so a missing file is not a change.
         if before == Some(&text) || (before.is_none() && text.as_deref() == Ok("")) {
             return;
         }
@@ -345,7 +344,7 @@ mod tests {
         put(&folder, &limits, publish, text).unwrap();
         let rule = Rule { max: 5, period_ms: 1_000, intercepts: true };
         assert_eq!(limits.standings()[0].rule, rule);
-        // What is refused changes nothing.
+        // A rejected rule changes nothing.
         put(&folder, &limits, publish, "{").unwrap_err();
         let why = put(&folder, &limits, Place::Connections, r#"{"monitorIpList":["me"]}"#);
         assert!(why.unwrap_err().to_string().contains("'me' is not an IP address"));

@@ -1,4 +1,4 @@
-//! The points of Nacos (`wire/plugins.md` 7.4) that clients' requests pass.
+//! Nacos' control points (`wire/plugins.md` 7.4) for client requests.
 
 use nacre_proto::request::Kind;
 

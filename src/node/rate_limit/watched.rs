@@ -1,5 +1,5 @@
-//! Clients whose requests, answers and pushes are written to the log: Nacos' `monitorIpList`
-//! (`wire/plugins.md` 7.2). Contents are left out.
+//! Logs the requests, responses and pushes of selected clients: Nacos' `monitorIpList`
+//! (`wire/plugins.md` 7.2). Config contents are omitted.
 
 use crate::audit;
 use crate::telemetry::tally::Tally;
@@ -10,17 +10,17 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-/// Lines that a node writes in a second. Cores wait for the reader of the log.
+/// Log lines per second on one node. Limited because a slow log reader blocks the cores.
 const LINES_A_SECOND_MAX: u32 = 500;
 
-/// The addresses, shared by all cores.
+/// The monitored client addresses, shared by all cores.
 #[derive(Debug)]
 pub struct Watched {
-    /// Whether there are any: all that a request reads while there are none.
+    /// Whether the list is non-empty. While it is empty, requests read only this flag.
     is_on: AtomicBool,
-    /// In order.
+    /// Sorted.
     addresses: ArcSwap<Vec<IpAddr>>,
-    /// The present second, and the lines in it.
+    /// The current second (high 32 bits) and its line count.
     lines: AtomicU64,
     pub left_out: Tally,
 }
@@ -40,7 +40,6 @@ impl Default for Watched {
     }
 }
 
-/// Which way a message went.
 #[derive(Debug, Clone, Copy)]
 pub enum Way {
     Received,
@@ -59,14 +58,14 @@ impl Watched {
         self.addresses.load_full()
     }
 
-    /// Whether this client is watched.
+    /// Whether this client is monitored.
     #[inline]
     pub fn has(&self, client: impl FnOnce() -> Option<IpAddr>) -> bool {
         self.is_on.load(Ordering::Relaxed)
             && client().is_some_and(|client| self.addresses.load().binary_search(&client).is_ok())
     }
 
-    /// Writes a line about a message of gRPC.
+    /// Logs a gRPC message.
     pub fn message(&self, way: Way, connection: &str, kind: &str, json: &[u8], now_ms: u64) {
         if self.has_room(now_ms) {
             let way = if matches!(way, Way::Received) { "received" } else { "sent" };
@@ -75,7 +74,7 @@ impl Watched {
         }
     }
 
-    /// Writes a line about a request of HTTP and its status.
+    /// Logs an HTTP request and its status.
     pub fn request<'a>(
         &self,
         client: IpAddr,
@@ -105,7 +104,7 @@ impl Watched {
     }
 }
 
-/// What a message is about. Other members are skipped without being copied.
+/// The fields that identify a message's resource. Other fields are skipped without being copied.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct Names {

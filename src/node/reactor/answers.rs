@@ -1,4 +1,5 @@
-//! Answers gRPC calls that need no shard: malformed ones, health checks and reflection.
+//! Sends gRPC responses that do not come from the shard: errors for malformed calls, health,
+//! reflection and task output.
 
 use super::core_state::CoreState;
 use super::link::{Link, conn_key};
@@ -13,7 +14,7 @@ use nacre_shards::message::effect::Effect;
 use nacre_transport::grpc::{self, Message, Outcome};
 
 impl CoreState {
-    /// Sends the answers that were noted while the connection's bytes were processed.
+    /// Sends the responses that were queued while the connection's bytes were processed.
     pub(super) fn send_postponed(&mut self, sends: &mut Sends, socket: Socket) {
         if self.postponed.answers.is_empty() {
             return;
@@ -35,7 +36,7 @@ impl CoreState {
     }
 }
 
-/// Tells the health watchers of a connection that this node stops. Its streams end right after.
+/// Sends NOT_SERVING to a connection's health watchers, just before its streams end.
 pub(super) fn push_not_serving(link: &mut Link, codec: &mut grpc::Codec, out: &mut Vec<u8>) {
     for stream in link.grpc.streams_of(standard::WATCH) {
         link.grpc.push(stream, whole(&standard::health(false)), codec, out);
@@ -43,7 +44,7 @@ pub(super) fn push_not_serving(link: &mut Link, codec: &mut grpc::Codec, out: &m
 }
 
 impl CoreState {
-    /// Handles the output of the tasks that answer payloads. Returns the number of items.
+    /// Handles the output of payload handler tasks. Returns the number of items.
     fn take_payload_output(&mut self, sends: &mut Sends) -> usize {
         let mut taken = 0;
         while let Some((conn, stream, output)) = self.task_calls.payloads().take() {
@@ -66,7 +67,7 @@ impl CoreState {
         taken
     }
 
-    /// Sends what tasks have said. Returns the number of messages.
+    /// Sends the output of handler tasks. Returns the number of messages.
     pub fn take_said(&mut self, sends: &mut Sends) -> usize {
         let mut taken = self.take_payload_output(sends);
         while let Some((conn, stream, said)) = self.task_calls.take() {
@@ -91,7 +92,7 @@ impl CoreState {
                 self.task_calls.congested(conn, stream, link.grpc.pending_bytes());
             }
             match said {
-                // A client that reads too slowly is told more when it has caught up.
+                // A congested client's stream resumes when it has caught up.
                 Said::Push(_) if link.is_some_and(|link| !link.congested) => {
                     self.task_calls.go_on(conn, Some(stream));
                 }

@@ -1,7 +1,7 @@
 //! Connects commands with the requests that caused them, for the audit log.
 //!
 //! Every command of every API leaves its home core as an effect, for Raft or for an external
-//! database, and its outcome returns as a message. The reactor shows both to the [`AuditTrail`].
+//! database, and its outcome returns as a message. The reactor passes both to the [`AuditTrail`].
 
 use crate::audit::{Request, Submission};
 use ahash::AHashMap;
@@ -33,7 +33,7 @@ impl AuditTrail {
         self.tasks.borrow_mut().insert(ticket, request);
     }
 
-    /// Forgets a call that was answered or withdrawn.
+    /// Removes a call that completed or was cancelled.
     #[inline]
     pub fn end_task_call(&self, ticket: u32) {
         let mut tasks = self.tasks.borrow_mut();

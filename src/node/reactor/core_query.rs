@@ -32,12 +32,12 @@ impl CoreQuery {
         (0..self.map.cores).map(Core)
     }
 
-    /// Which core owns what.
+    /// The assignment of services to cores.
     pub fn map(&self) -> Map {
         self.map
     }
 
-    /// Queries one core; `None` if it does not answer in time.
+    /// Queries one core; `None` on timeout.
     pub async fn look(&self, core: Core, look: Inspection) -> Option<InspectionReply> {
         let call = Call::Inspection { core, look: Box::new(look) };
         let asked = async { Some(self.shard_client.ask(call).await) };
@@ -51,8 +51,7 @@ impl CoreQuery {
         }
     }
 
-    /// Adds up the counters of all cores, in the order of the query. Cores that do not answer are
-    /// left out.
+    /// Sums the counters of all cores, in the order of the query. Cores that time out are skipped.
     pub async fn sum(&self, len: usize, look: impl Fn() -> Inspection) -> Vec<u64> {
         let mut sums = vec![0; len];
         for core in self.cores() {

@@ -34,15 +34,15 @@ use nacre_transport::grpc;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// Requests and replies for other cores, in the order they were made. Their lanes always have room
-/// (`nacre_shards::limits::LaneLimits`), so they stay here for one turn at most.
+/// Requests and replies for other cores, in order. Their channels always have capacity (see
+/// `nacre_shards::limits`), so they stay here for one turn at most.
 #[derive(Debug, Default)]
 pub struct Outgoing {
     pub requests: Vec<(Core, CoreRequest)>,
     pub replies: Vec<(Core, CoreReply)>,
     /// Commands for the Raft group; only on its core.
     pub proposals: Vec<Proposal>,
-    /// Questions to the replicated state; only on the Raft core.
+    /// Queries of the replicated state; only on the Raft core.
     pub state_reads: Vec<ReadState>,
     /// Calls of the lock service; only on the Raft core.
     pub lock_calls: Vec<(Waiter, LockCall)>,
@@ -62,15 +62,15 @@ impl Outgoing {
 /// What the reactor shares with the core's HTTP tasks.
 #[derive(Debug)]
 pub struct Shared {
-    /// Calls from this core's HTTP tasks, and the tasks that wait for their answers.
+    /// Calls from this core's HTTP tasks, and the tasks that await their replies.
     pub shard_client: ShardClient,
     /// Authenticates requests.
     pub authenticator: Authenticator,
-    /// Calls that wait for a password.
+    /// Calls that wait for authentication, authorization or the read barrier.
     pub held: HeldCalls,
     /// Runs health checks against instances.
     pub prober: Prober,
-    /// gRPC calls that tasks answer.
+    /// gRPC calls that are handled by tasks.
     pub task_calls: TaskCalls,
 }
 
@@ -81,7 +81,7 @@ pub struct CoreState {
     pub shard: Shard,
     pub codec: grpc::Codec,
     pub outgoing: Outgoing,
-    /// Calls from this core's HTTP tasks, and the tasks that wait for their answers.
+    /// Calls from this core's HTTP tasks, and the tasks that await their replies.
     pub shard_client: ShardClient,
     /// Authenticates requests.
     pub authenticator: Authenticator,
@@ -150,14 +150,14 @@ impl CoreState {
         }
     }
 
-    /// Passes one message to the shard and carries out the resulting effects.
+    /// Passes one message to the shard and executes the resulting effects.
     pub fn tell_shard(&mut self, sends: &mut Sends, message: Message<'_>) {
         self.shard_client.audit().on_message(self.home.0, &message);
         self.shard.handle(self.now, message, &mut self.effects);
         self.carry_out(sends);
     }
 
-    /// Continues calls that others have decided on. Returns their number.
+    /// Resumes deferred calls that have a decision. Returns their number.
     pub fn take_held(&mut self, sends: &mut Sends) -> usize {
         let mut taken = self.authenticator.collect();
         while let Some((held, decision)) = self.held.take() {
@@ -205,8 +205,8 @@ impl CoreState {
                     }
                     Message::Denied { conn, stream, kind, denial: Denial::PolicyBusy }
                 }
-                // The result has left the cache before the call was retried: answer 503, which
-                // clients retry.
+                // The result was evicted from the cache before the call was retried: respond with
+                // 503, which clients retry.
                 (kind, _) => Message::Denied { conn, stream, kind, denial: Denial::Busy },
             };
             let peer = || self.shard.peer_ip(conn).unwrap_or(UNKNOWN_PEER);
@@ -231,7 +231,7 @@ impl CoreState {
         self.shard.is_late(self.now)
     }
 
-    /// Sends delayed answers that are due and checks the protocol deadlines.
+    /// Sends delayed responses that are due and checks the protocol deadlines.
     pub fn run_timers(&mut self, sends: &mut Sends) {
         for delayed in self.delayed.due(self.now.tick_ms) {
             self.reply(sends, delayed.conn, delayed.stream, &delayed.body);
@@ -242,7 +242,7 @@ impl CoreState {
         self.carry_out(sends);
     }
 
-    /// Sends waiting pushes and changes, as far as the lanes have room.
+    /// Sends pending pushes and changes, as far as the channels have capacity.
     pub fn drain(&mut self, sends: &mut Sends, room: Room<'_>) {
         self.shard.drain(self.now, room, &mut self.effects);
         self.carry_out(sends);
@@ -266,7 +266,7 @@ impl CoreState {
     }
 
     /// Processes one connection's bytes, or one of its deadlines. `work` drives the protocol. What
-    /// it recorded in `postponed` is carried out afterwards, so that the protocol code is never
+    /// it recorded in `postponed` is executed afterwards, so that the protocol code is never
     /// re-entered.
     fn serve<T>(
         &mut self,
@@ -321,8 +321,7 @@ impl CoreState {
         }
     }
 
-    /// Moves calls that another core will answer to the connection's record, with their arrival
-    /// times.
+    /// Moves calls that await another core to the connection's record, with their arrival times.
     fn keep_arrivals(&mut self, socket: Socket) {
         match self.links.get(socket.slot, socket.generation) {
             Some(link) => link.calls.append(&mut self.arrivals),
@@ -330,7 +329,7 @@ impl CoreState {
         }
     }
 
-    /// Handles what a client says, after TLS.
+    /// Handles decrypted bytes from a client.
     pub(super) fn receive(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) {
         let now_ms = self.now.tick_ms;
         let progress = self.serve(sends, socket, |grpc, codec, out, incoming| {
@@ -411,7 +410,7 @@ impl Handler for CoreState {
             return;
         }
         let mut link = Link::new(socket, self.now.tick_ms);
-        // Who speaks TLS is greeted after the handshake.
+        // A TLS client receives the HTTP/2 settings after the handshake.
         link.is_undecided = self.node.tls.is_some();
         if !link.is_undecided {
             let codec = &mut self.codec;

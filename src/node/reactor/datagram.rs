@@ -51,7 +51,7 @@ impl Datagrams {
         Ok(Self { socket, is_v4: ip.is_ipv4(), last: (0, Bytes::new()), refused })
     }
 
-    /// Datagrams that the kernel refused or that were too long.
+    /// Datagrams that the kernel rejected or that were too long.
     pub fn refused(&self) -> u64 {
         self.refused.get()
     }

@@ -1,14 +1,14 @@
-//! Delayed answers: Nacos sends errorCode 503 a second late, to slow down clients that retry at
-//! once.
+//! Delayed responses: Nacos sends errorCode 503 a second late, to slow down clients that retry
+//! immediately.
 
 use nacre_shards::key::ConnKey;
 use nacre_shards::message::body::Body;
 use std::collections::BTreeMap;
 
-/// Answers that may wait on one core. Further ones are sent at once, so that no refusal is lost.
+/// Maximum delayed responses per core. Further ones are sent immediately, so that no rejection is
+/// lost.
 pub const DELAYED_REPLIES_MAX: usize = 65_536;
 
-/// One delayed answer.
 #[derive(Debug)]
 pub struct Delayed {
     pub conn: ConnKey,
@@ -16,7 +16,7 @@ pub struct Delayed {
     pub body: Body,
 }
 
-/// Answers by the tick at which they leave. Lives on the home core.
+/// Delayed responses by due time, on the home core.
 #[derive(Debug, Default)]
 pub struct DelayedReplies {
     by_due: BTreeMap<u64, Vec<Delayed>>,
@@ -24,7 +24,7 @@ pub struct DelayedReplies {
 }
 
 impl DelayedReplies {
-    /// Keeps the answer until `due_ms`, or returns it if too many wait.
+    /// Queues the response until `due_ms`, or returns it if the queue is full.
     pub fn keep(&mut self, due_ms: u64, reply: Delayed) -> Option<Delayed> {
         if self.waiting == DELAYED_REPLIES_MAX {
             return Some(reply);
@@ -34,7 +34,7 @@ impl DelayedReplies {
         None
     }
 
-    /// All answers due by `now_ms`, in order.
+    /// Removes all responses due by `now_ms`, in order.
     pub fn due(&mut self, now_ms: u64) -> Vec<Delayed> {
         if self.by_due.first_key_value().is_none_or(|(due, _)| *due > now_ms) {
             return Vec::new();
@@ -46,7 +46,7 @@ impl DelayedReplies {
         due
     }
 
-    /// When the next answer is due, in `tick_ms`.
+    /// When the next response is due, in `tick_ms`.
     pub fn next_due(&self) -> Option<u64> {
         self.by_due.first_key_value().map(|(due, _)| *due)
     }

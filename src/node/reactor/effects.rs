@@ -1,4 +1,4 @@
-//! Carries out the shard's effects in their order: replies, pushes, closed connections.
+//! Executes the shard's effects in order: replies, pushes, connection closes.
 
 use super::answers::push_not_serving;
 use super::core_state::CoreState;
@@ -123,7 +123,7 @@ impl CoreState {
         self.watch_backlog(conn, backlog);
     }
 
-    /// Writes what a watched client is sent to the log.
+    /// Logs a message sent to a monitored client.
     fn watch(&self, conn: ConnKey, body: &Body) {
         let Some(id) = self.shard.connection_id(conn) else { return };
         let (json, now_ms) = (body.json.pieces().concat(), self.now.unix_ms);
@@ -150,8 +150,8 @@ impl CoreState {
         self.after_send(sends, conn, backlog, outcome);
     }
 
-    /// Tells the shard when a client becomes too slow or recovers. A slow client gets only the
-    /// latest state.
+    /// Notifies the shard when a client becomes congested or recovers. A congested client gets only
+    /// the latest state.
     pub(super) fn watch_backlog(&mut self, conn: ConnKey, backlog: Option<usize>) {
         let Some(link) = self.links.get(conn.slot, conn.generation) else { return };
         let waiting = backlog.unwrap_or(0) + link.grpc.pending_bytes();
@@ -221,8 +221,8 @@ fn with_message<T>(
     }
 }
 
-/// The counter of refusals that the home shard does not count: those made before the shard sees the
-/// call, or by another core.
+/// The counter for rejections that the home shard does not count: those made before the shard sees
+/// the call, or by another core.
 fn refusal(kind: Kind, error_code: i32) -> Option<Counter> {
     let is = |code: Code| error_code == code.number();
     match kind {

@@ -1,5 +1,5 @@
-//! Reads the changes of all cores as one stream, for whatever in the server needs every change and
-//! not only the latest state:
+//! Reads the changes of all cores as one stream, for components that need every change rather than
+//! the latest state:
 //!
 //! ```ignore
 //! let mut reader = EventReader::begin(shard_client, cores, EventFilter::default(), "").await?;
@@ -8,8 +8,9 @@
 //! }
 //! ```
 //!
-//! Changes of one service or config come in order. The journals that are read begin with the first
-//! reader (`nacre_shards::owner::journal`). A reader that is too slow is told that it missed some.
+//! Changes of one service or config arrive in order. The journals start recording with the first
+//! reader (`nacre_shards::owner::journal`). A reader that falls behind is notified that it missed
+//! events.
 
 use super::shard_client::ShardClient;
 use nacre_shards::key::Core;
@@ -22,13 +23,13 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-/// The place of a reader in the journals of all cores.
+/// A reader's cursor into the journals of all cores.
 pub struct EventReader {
     shard_client: ShardClient,
     filter: EventFilter,
-    /// By core, with the request that waits for what follows.
+    /// By core, with the pending request for the next events.
     places: Vec<Place>,
-    /// The core that is looked at first, so that none is left out for others.
+    /// The core that is polled first; rotates for fairness.
     first: usize,
     is_lost: bool,
 }
@@ -38,21 +39,21 @@ struct Place {
     asked: Option<Pin<Box<dyn Future<Output = Answer>>>>,
 }
 
-/// Some changes, or none after [`nacre_shards::limits::JOURNAL_HOLD_MS`].
+/// A batch of changes; empty after [`nacre_shards::limits::JOURNAL_HOLD_MS`] without any.
 #[derive(Debug)]
 pub struct Batch {
     pub events: Vec<Arc<Event>>,
-    /// Changes before this batch are missing. To read the state again after this batch and to go on
-    /// reading leaves no gap.
+    /// Changes before this batch are missing. Reloading the state after this batch and then
+    /// continuing leaves no gap.
     pub is_lost: bool,
 }
 
 impl EventReader {
-    /// Begins after the position that [`EventReader::resume`] gave; an empty one: with what changes
-    /// from now on. `shard_client` belongs to the core of the caller, `cores` is the number of all.
+    /// Starts after a token from [`EventReader::resume`], or from now if it is empty.
+    /// `shard_client` belongs to the caller's core; `cores` is the number of cores.
     ///
     /// # Errors
-    /// The position cannot be read. The node is busy.
+    /// The token is invalid, or the node is busy.
     pub async fn begin(
         shard_client: ShardClient,
         cores: u16,
@@ -81,7 +82,7 @@ impl EventReader {
         Ok(Self { shard_client, filter, places, first: 0, is_lost })
     }
 
-    /// The next changes of some core. If the future is dropped, nothing is lost.
+    /// The next changes of any core. Cancel-safe.
     ///
     /// # Errors
     /// There are too many readers.
@@ -112,8 +113,8 @@ impl EventReader {
         Poll::Pending
     }
 
-    /// Where another reader of this node goes on after the last batch, as text. It counts as long
-    /// as the node runs, and for a minute without a reader.
+    /// A token with which another reader on this node continues after the last batch. It is valid
+    /// until the node stops, or has had no reader for a minute.
     pub fn resume(&self) -> String {
         let text = |Place { position: Position { journal, number }, .. }: &Place| {
             format!("{journal:x}-{number:x}")

@@ -1,6 +1,5 @@
-//! Calls that wait for somebody else's decision: their bytes, and then the result. The password
-//! thread, the policy service and the read barrier have separate limits, so that none blocks
-//! another.
+//! Deferred calls, which wait for a password check, the policy service or the read barrier. Each
+//! has separate limits, so that none blocks another.
 
 use super::limits::{
     CONSULTED_BYTES_MAX, CONSULTED_CALLS_MAX, HELD_BYTES_MAX, HELD_CALLS_MAX,
@@ -25,7 +24,7 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// One call.
+/// A deferred call and its raw payload.
 #[derive(Debug)]
 pub struct Held {
     pub conn: ConnKey,
@@ -33,12 +32,12 @@ pub struct Held {
     pub bytes: Vec<u8>,
 }
 
-/// What was decided on a call.
+/// The result that a deferred call waited for.
 #[derive(Debug)]
 pub enum Decision {
-    /// The credentials are right.
+    /// The credentials are valid.
     Proved,
-    /// What the policy service allows, in the order of the questions.
+    /// The policy service's decisions, in request order.
     Consulted(Box<[bool]>),
     Denied(Denial),
     /// The read barrier has passed. Holds the policy service's earlier decision, if there was one.
@@ -46,7 +45,7 @@ pub enum Decision {
     ReadFailed(ReadError),
 }
 
-/// Who decides.
+/// What a call waits for.
 #[derive(Debug, Clone, Copy)]
 enum Decider {
     Passwords,
@@ -55,7 +54,7 @@ enum Decider {
 }
 
 impl Decider {
-    /// Calls that may wait, and their bytes.
+    /// Maximum number of deferred calls, and their total bytes.
     const fn limits(self) -> (usize, usize) {
         match self {
             Decider::Passwords => (HELD_CALLS_MAX, HELD_BYTES_MAX),
@@ -71,7 +70,7 @@ pub fn read_rejection(conn: ConnKey, stream: u32, error: ReadError) -> Effect {
     Effect::Reply { conn, stream, body, delay_ms: REFUSED_DELAY_MS }
 }
 
-/// The held calls of one core; cheap to clone.
+/// The deferred calls of one core; cheap to clone.
 #[derive(Debug, Clone)]
 pub struct HeldCalls(Rc<Shared>);
 
@@ -85,7 +84,7 @@ struct Shared {
 #[derive(Debug, Default)]
 struct Inner {
     ready: VecDeque<(Decider, Held, Decision)>,
-    /// Calls and bytes, by who decides.
+    /// Number of calls and bytes, by [`Decider`].
     waiting: [(usize, usize); 3],
 }
 
@@ -116,7 +115,7 @@ impl HeldCalls {
         Some(Effect::Reply { conn, stream, body, delay_ms: REFUSED_DELAY_MS })
     }
 
-    /// Keeps an authorized config query until it has passed the barrier. Returns the rejection if
+    /// Defers an authorized config query until it has passed the barrier. Returns the rejection if
     /// the limit is reached.
     pub fn linearize(
         &self,
@@ -134,7 +133,7 @@ impl HeldCalls {
         (!is_held).then(|| read_rejection(conn, stream, barrier.count(ReadError::QueueFull)))
     }
 
-    /// Keeps a call while its credentials are proved. Returns false if the limit is reached.
+    /// Defers a call while its password is verified. Returns false if the limit is reached.
     pub fn prove(
         &self,
         authenticator: &Authenticator,
@@ -151,7 +150,7 @@ impl HeldCalls {
         })
     }
 
-    /// Keeps a call while the policy service answers. Returns false if the limit is reached.
+    /// Defers a call while the policy service is queried. Returns false if the limit is reached.
     pub fn consult(
         &self,
         authenticator: &Authenticator,
@@ -194,7 +193,7 @@ impl HeldCalls {
         true
     }
 
-    /// The next call that was decided on.
+    /// The next call that has a decision.
     pub fn take(&self) -> Option<(Held, Decision)> {
         let mut inner = self.0.inner.borrow_mut();
         let (decider, held, decision) = inner.ready.pop_front()?;
@@ -204,7 +203,7 @@ impl HeldCalls {
         Some((held, decision))
     }
 
-    /// True if nothing was decided.
+    /// True if no decision is ready.
     pub fn is_idle(&self) -> bool {
         self.0.inner.borrow().ready.is_empty()
     }

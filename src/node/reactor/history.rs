@@ -7,7 +7,7 @@ use nacre_shards::durable::history::ContentLocation;
 use nacre_shards::durable::question::{HistoryRow, Rows, StateQuery, StateReply};
 use nacre_storage::raft::{Fault, Group};
 
-/// Reads from these rows what the question asks for.
+/// Executes a history query over the selected rows.
 pub async fn read(group: &Group<Replica>, question: &StateQuery, of: Rows) -> StateReply {
     let known = match question {
         StateQuery::Row { .. } => match of.numbers.last() {

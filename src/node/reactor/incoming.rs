@@ -30,7 +30,7 @@ use std::net::{IpAddr, Ipv4Addr};
 /// The address of a connection that is already closed.
 pub const UNKNOWN_PEER: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 
-/// A unary call that waits for its answer.
+/// A unary call that awaits its response.
 #[derive(Debug, Clone, Copy)]
 pub struct Arrival {
     pub stream: u32,
@@ -42,11 +42,11 @@ pub struct Arrival {
 /// Work that is postponed until the protocol code has returned.
 #[derive(Debug, Default)]
 pub struct Postponed {
-    /// Answers that need no shard, by stream and in order.
+    /// Responses that need no shard, by stream and in order.
     pub answers: Vec<(u32, standard::Answer)>,
     /// The client ended its bidirectional stream: it disconnects.
     pub left: bool,
-    /// Messages of streams that were dropped, since the start.
+    /// Total number of dropped stream messages.
     pub dropped: u64,
 }
 
@@ -60,7 +60,7 @@ pub struct Incoming<'a> {
     pub effects: &'a mut Effects,
     /// Calls of this receive.
     pub arrivals: &'a mut Vec<Arrival>,
-    /// Calls of earlier receives that another core will answer.
+    /// Calls of earlier receives that await another core.
     pub calls: &'a mut Vec<Arrival>,
     pub pushes_on: &'a mut u32,
     pub authenticator: &'a Authenticator,
@@ -68,16 +68,16 @@ pub struct Incoming<'a> {
     pub postponed: &'a mut Postponed,
     /// Whether reflection is offered.
     pub reflection: bool,
-    /// The operator's rules for requests.
+    /// The configured rate limits.
     pub limits: &'a Limits,
     pub task_calls: &'a TaskCalls,
     pub audit: &'a AuditTrail,
 }
 
-/// Methods from this id on are answered by tasks.
+/// Methods from this id on are handled by tasks.
 pub const TASKS_FROM: u8 = 64;
 
-/// The header fields that may say who calls.
+/// The header fields that may carry credentials.
 const CREDENTIALS: [&str; 4] = ["authorization", "accesstoken", "username", "password"];
 
 impl Service for Incoming<'_> {
@@ -237,7 +237,7 @@ impl Incoming<'_> {
         handler(PayloadCall { payload: &payload, response_kind, peer, connection, stream });
     }
 
-    /// Writes what a watched client has sent to the log.
+    /// Logs a message received from a monitored client.
     fn watch(&self, message: &[u8]) {
         let (id, payload) = (self.shard.connection_id(self.conn), PayloadView::decode(message));
         if let (Some(id), Ok(payload)) = (id, payload) {
@@ -250,7 +250,7 @@ impl Incoming<'_> {
         match stream::translate(self.conn, bytes) {
             Ok(message) => {
                 // Pushes use the stream on which the setup arrived. It is set first, because the
-                // shard answers the setup with a push.
+                // shard responds to the setup with a push.
                 if matches!(message, Message::Setup { .. }) && *self.pushes_on == 0 {
                     *self.pushes_on = stream;
                 }

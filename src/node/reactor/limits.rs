@@ -10,14 +10,14 @@ pub const CONGESTED_BYTES: usize = 32 * 1024;
 pub const RELIEVED_BYTES: usize = 8 * 1024;
 
 /// Above this many bytes queued for all clients of a core, pushes are slowed down to
-/// [`CROWDED_PUSHES_PER_TURN`]: what the kernel has not taken occupies our memory.
+/// [`BACKLOGGED_PUSHES_PER_TURN`]: bytes that the kernel has not accepted stay in our memory.
 pub const OUTSTANDING_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// TLS handshakes continued in one turn. One takes 0.2 ms with an elliptic key and 1 ms with RSA:
-/// other clients of the core wait for no more than these when a crowd connects.
+/// TLS handshakes advanced in one turn. One takes 0.2 ms with an elliptic key and 1 ms with RSA, so
+/// this bounds the delay of other clients during a connection storm.
 pub const HANDSHAKES_PER_TURN_MAX: usize = 8;
 
-/// Calls of one connection that tasks answer: as many as it may have streams.
+/// Task-handled calls per connection: one for each allowed stream.
 pub const TASK_CALLS_PER_CONNECTION_MAX: usize =
     nacre_transport::http2::limits::STREAMS_MAX as usize;
 
@@ -25,7 +25,7 @@ pub const TASK_CALLS_PER_CONNECTION_MAX: usize =
 /// by one sends hundreds at once. A further one ends the call with RESOURCE_EXHAUSTED.
 pub const TASK_MESSAGES_MAX: usize = 1_024;
 
-/// Their bytes, and those of all streams of a core. One message always fits into an empty inbox.
+/// Queued message bytes per stream, and per core. One message always fits into an empty inbox.
 pub const TASK_MESSAGE_BYTES_MAX: usize = 4 << 20;
 pub const TASK_MESSAGE_BYTES_PER_CORE_MAX: usize = 64 << 20;
 
@@ -62,23 +62,23 @@ pub const GAUGES_MS: u64 = 100;
 /// Milliseconds added when nothing has happened since the last update.
 pub const QUIET_MS: u64 = 900;
 
-/// Accepted and closed connections after which freed memory is returned to the system. For fewer it
-/// is not worth the milliseconds.
+/// Number of accepted and closed connections after which freed memory is returned to the system.
+/// For fewer it is not worth the milliseconds.
 pub const CROWD_MIN: u64 = 4_096;
 
 /// Milliseconds until memory is returned a second time: the allocator keeps what was just freed for
 /// a second.
 pub const GIVE_BACK_AGAIN_MS: u64 = 3_000;
 
-/// Services that proxies follow on one core; each occupies a call of the shard.
+/// Services watched by xDS proxies on one core; each occupies a shard call.
 pub const PROXIED_SERVICES_MAX: usize = 32_768;
 
-/// Services that subscribers of the typed API follow on one core; each occupies a call of the
-/// shard. Further ones are refused with RESOURCE_EXHAUSTED.
+/// Services watched by typed API subscribers on one core; each occupies a shard call. Further ones
+/// are rejected with RESOURCE_EXHAUSTED.
 pub const SUBSCRIBED_SERVICES_MAX: usize = 16_384;
 
-/// Calls of one core's tasks that wait for their answer: for the HTTP API, where each occupies a
-/// connection, and for services that are followed. Further ones are refused with 503.
+/// In-flight shard calls of one core's tasks: HTTP requests, which each occupy a connection, and
+/// service watches. Further ones are rejected with 503.
 pub const CALLS_UNDER_WAY_MAX: usize = 16_384 + PROXIED_SERVICES_MAX + SUBSCRIBED_SERVICES_MAX;
 
 /// Calls handled in one turn, so that sockets are served too.
@@ -91,21 +91,21 @@ pub const DATAGRAMS_RECEIVED_MAX: usize = 1_024;
 /// Bytes of one UDP payload over IPv4.
 pub const DATAGRAM_BYTES_MAX: usize = 65_507;
 
-/// Queries of the history that wait for the disk, whose thread also writes checkpoints. Further
-/// ones are answered 503.
+/// History queries that wait for the disk, whose thread also writes checkpoints. Further ones are
+/// rejected with 503.
 pub const LOOKS_UNDER_WAY_MAX: usize = 64;
 
 /// Rows of history read in one job of the storage thread, whatever their size: at most 160 MiB are
 /// read before the thread can do other work.
 pub const PAST_ROWS_PER_JOB: usize = 16;
 
-/// Calls of one core that wait for a password comparison, and their bytes in total. Calls with the
-/// same password share one comparison. Further ones are answered 503.
+/// Calls of one core that wait for a password check, and their total bytes. Calls with the same
+/// password share one check. Further ones are rejected with 503.
 pub const HELD_CALLS_MAX: usize = 4_096;
 pub const HELD_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// Calls of one core that wait for the policy service, and their bytes in total. Each has at least
-/// one question, which have a limit of their own. Further ones are answered 503.
+/// Calls of one core that wait for the policy service, and their total bytes. Each has at least one
+/// authorization check, and those have their own limit. Further ones are rejected with 503.
 pub const CONSULTED_CALLS_MAX: usize = nacre_auth::limits::POLICY_QUESTIONS_MAX;
 pub const CONSULTED_BYTES_MAX: usize = 64 * 1024 * 1024;
 

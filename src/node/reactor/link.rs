@@ -6,29 +6,29 @@ use nacre_shards::key::{ConnKey, Home};
 use nacre_transport::grpc;
 use nacre_transport::tls::Session;
 
-/// What the reactor keeps per connection. An idle connection costs this and its HPACK tables.
+/// Per-connection state of the reactor. An idle connection costs this and its HPACK tables.
 pub struct Link {
     pub socket: Socket,
     pub grpc: grpc::Connection,
     /// The bidirectional stream for pushes; 0 until the setup has arrived.
     pub pushes_on: u32,
-    /// True if the shard was told that this client reads too slowly.
+    /// True if the shard was notified that this client is congested.
     pub congested: bool,
     /// The last backlog reported to `grpc` was not 0, so it must be updated.
     pub has_backlog: bool,
     /// Being closed: further input is ignored.
     pub leaving: bool,
-    /// The client has ended its stream or its TLS session, so the close is its own.
+    /// The client has ended its stream or its TLS session, so it initiated the close.
     pub has_left: bool,
-    /// Nothing has arrived yet on a port where some clients speak TLS.
+    /// The port accepts TLS, and no byte has arrived yet to detect the protocol.
     pub is_undecided: bool,
     /// In the queue of handshakes.
     pub is_queued: bool,
     /// The time of its valid entry in `Checks`.
     pub check_due: Option<u64>,
-    /// Calls that another core will answer. When idle, empty and without heap memory.
+    /// Calls that await another core. Unallocated when idle.
     pub calls: Vec<Arrival>,
-    /// `None`: the client speaks in the clear.
+    /// `None` for plaintext.
     pub tls: Option<Box<Session>>,
 }
 

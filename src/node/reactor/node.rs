@@ -1,4 +1,4 @@
-//! What the cores of one node share: constants, and the count of connections.
+//! State shared by the cores of one node: settings and the connection count.
 
 use crate::rate_limit::Limits;
 use nacre_transport::tls;
@@ -16,9 +16,9 @@ pub struct Node {
     pub connections_max: u64,
     /// Whether gRPC reflection is offered.
     pub reflection: bool,
-    /// TLS of the gRPC port, if it speaks it.
+    /// TLS settings of the gRPC port, if enabled.
     pub tls: Option<Arc<tls::Port>>,
-    /// The operator's rules for requests and connections.
+    /// The configured request and connection limits.
     pub limits: Arc<Limits>,
     connections: AtomicU64,
 }
@@ -37,12 +37,11 @@ impl Node {
         }
     }
 
-    /// The same on a gRPC port that speaks TLS if this is `Some`.
+    /// Sets the TLS settings of the gRPC port.
     pub fn with_tls(self, tls: Option<Arc<tls::Port>>) -> Self {
         Self { tls, ..self }
     }
 
-    /// The same with these rules.
     pub fn with_limits(self, limits: Arc<Limits>) -> Self {
         Self { limits, ..self }
     }

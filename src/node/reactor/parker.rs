@@ -20,7 +20,7 @@ impl Parker {
     /// the engine's sleep.
     ///
     /// # Errors
-    /// The file limit.
+    /// The open-files limit is reached.
     pub fn new(core_waker: Arc<CoreWaker>, epoch: Epoch, engine: &mut Engine) -> io::Result<Self> {
         engine.watch_tasks(executor::descriptor()?)?;
         Ok(Self { core_waker, epoch })
@@ -29,7 +29,7 @@ impl Parker {
     /// Ends a turn. Runs the tasks that are ready. If there are none and the turn left no work,
     /// sleeps until an event or `wake_at_ms`. Returns true if it slept.
     ///
-    /// `is_idle` checks the lanes from other cores. It runs after the [`CoreWaker`] has marked
+    /// `is_idle` checks the channels from other cores. It runs after the [`CoreWaker`] has marked
     /// this core as asleep, so that no message is missed. Before this call, wake the cores to which
     /// messages were sent ([`Port::wake_written`](nacre_runtime::channels::Port::wake_written)).
     pub async fn rest(

@@ -1,4 +1,4 @@
-//! Requests of Nacos' gRPC that a task answers instead of the shard: those of the AI registry.
+//! Nacos gRPC requests that a task handles instead of the shard: those of the AI registry.
 //!
 //! The task may call the shard on behalf of the request's connection. Such a call has an even
 //! stream number, which no client can use, so its response returns to the task.

@@ -1,17 +1,17 @@
-//! Schedules checks of protocol deadlines: a missing preface, an unfinished header block, the
-//! deadline of a call, a long silence.
+//! Schedules checks of protocol deadlines: a missing preface, an unfinished header block, a call's
+//! deadline, an idle connection.
 
 use super::link::Links;
 use nacre_runtime::engine::Socket;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// Below this number of void entries, none are removed.
+/// Stale entries are not removed below this number.
 const VOID_MIN: usize = 1_024;
 
 /// (due tick, slot, generation) of connections with a deadline. An entry is valid if its time
 /// equals the connection's `Link::check_due`. Entries of closed connections, or ones replaced by an
-/// earlier check, are void and may be due only hours later. They are removed once they are the
+/// earlier check, are stale and may be due only hours later. They are removed once they are the
 /// majority, so there are at most about twice as many entries as connections. Lives on the home
 /// core.
 #[derive(Debug, Default)]
@@ -53,7 +53,7 @@ impl Checks {
         self.heap.peek().map(|Reverse((due, ..))| *due)
     }
 
-    /// Counts one more void entry: its connection is closed or has an earlier check.
+    /// Counts one more stale entry: its connection is closed or has an earlier check.
     pub fn forgotten(&mut self, links: &mut Links) {
         self.void += 1;
         if self.void < VOID_MIN || self.void < self.heap.len() / 2 {
@@ -124,7 +124,7 @@ mod tests {
     }
 
     /// The Go SDK sends a HealthCheck every five seconds with a deadline of three, on a connection
-    /// that would otherwise be checked after two hours of silence.
+    /// that would otherwise be checked after two idle hours.
     #[test]
     fn calls_with_deadlines_leave_nothing_that_grows() {
         let (mut checks, mut links) = (Checks::default(), Links::default());

@@ -1,8 +1,8 @@
 //! Connects the Raft group with the shard of its core: commands go to the group, results to the
 //! shard.
 //!
-//! The group and the reactor are tasks of one executor. Results of the group wait in an outbox
-//! until the reactor's next turn, in order: the changes of a batch before its answers.
+//! The group and the reactor are tasks of one executor. The group's results wait in an outbox until
+//! the reactor's next turn, in order: the changes of a batch before its replies.
 
 use super::history;
 use super::limits::LOOKS_UNDER_WAY_MAX;
@@ -41,24 +41,24 @@ use std::sync::Arc;
 /// A command that a shard proposes to the group.
 #[derive(Debug)]
 pub struct Proposal {
-    /// The core that asked; returned with the answer.
+    /// The requesting core; returned with the reply.
     pub from: Core,
     pub waiter: Waiter,
     pub purpose: Purpose,
     pub command: Bytes,
 }
 
-/// A question of a shard to the replicated state.
+/// A shard's query of the replicated state.
 #[derive(Debug)]
 pub struct ReadState {
-    /// The core that asked; returned with the answer.
+    /// The requesting core; returned with the reply.
     pub from: Core,
     pub waiter: Waiter,
     pub question: StateQuery,
 }
 
-/// Messages that wait for the reactor. Bounded by what the group accepts: one answer for each
-/// proposal, and at most one batch of changes for each answer.
+/// Messages that wait for the reactor. Bounded by what the group accepts: one reply per proposal,
+/// and at most one batch of changes per reply.
 struct Outbox {
     messages: RefCell<VecDeque<Message<'static>>>,
     core_waker: Arc<CoreWaker>,
@@ -168,8 +168,8 @@ impl Replica {
         }
     }
 
-    /// Users come from the database, if there is one, and the key that signs their tokens from the
-    /// log: readers find both in one table.
+    /// Passes the token signing key from the log to the external database, if any, so that readers
+    /// find it in one table with the users.
     fn share_signing_key(&self) {
         if let Some(database) = &self.database {
             database.take_signing_key(self.state.identities());
@@ -187,7 +187,7 @@ pub enum SubmitError {
     Group(ProposeError),
 }
 
-/// Access to the Raft group, on its core. The group is opened once the log was replayed.
+/// The handle to the Raft group, on its core. The group is available once the log is replayed.
 pub struct Durable {
     /// The tables that all cores read.
     pub tables: Arc<Tables>,
@@ -196,12 +196,12 @@ pub struct Durable {
     lock_listener: Rc<LockListener>,
     group: RefCell<Option<Group<Replica>>>,
     database: RefCell<Option<Rc<Database>>>,
-    /// Proposals without an answer yet.
+    /// Number of in-flight proposals.
     proposals: Rc<Cell<usize>>,
     admission: Rc<RefCell<Admission>>,
-    /// Questions that wait for the disk.
+    /// Number of queries that wait for the disk.
     state_reads: Rc<Cell<usize>>,
-    /// Is told of the changes of configs that this node has taken.
+    /// Receives the config changes that this node has accepted.
     webhook: OnceCell<Arc<Queue>>,
 }
 
@@ -229,7 +229,7 @@ impl Durable {
         })
     }
 
-    /// Has a webhook told of the changes of configs that this node takes.
+    /// Sends this node's config changes to the webhook.
     pub fn tell(&self, webhook: Arc<Queue>) {
         let _ = self.webhook.set(webhook);
     }
@@ -276,7 +276,7 @@ impl Durable {
     /// opened.
     ///
     /// # Errors
-    /// The limit of open files.
+    /// The open-files limit is reached.
     pub fn use_database(&self, ends: Ends) -> io::Result<Rc<Database>> {
         let outbox = self.outbox.clone();
         let told = move |changes| outbox.put_changes(changes, Vec::new(), Arc::new([]));
@@ -296,10 +296,10 @@ impl Durable {
         Command::decode(command).is_ok_and(|command| command.is_stored()).then_some(database)
     }
 
-    /// Carries out a command and waits for its answer.
+    /// Executes a command and waits for its result.
     ///
     /// # Errors
-    /// Why it was not carried out, or may not have been.
+    /// The command was not committed, or its outcome is unknown.
     pub async fn put(&self, command: Bytes) -> Result<Decision, SubmitError> {
         let submission = Submission::new(audit::current(), &command);
         let outcome = self.execute(command).await;
@@ -339,7 +339,7 @@ impl Durable {
         self.group.borrow().clone()
     }
 
-    /// Proposes a command. The answer comes through [`Durable::take`].
+    /// Proposes a command. The reply arrives through [`ReplicaHandle::take`].
     pub fn propose(&self, proposal: Proposal) {
         nacre_runtime::panic::failpoint("state");
         let Proposal { from, waiter, purpose, command } = proposal;
@@ -362,7 +362,7 @@ impl Durable {
         self.submit(command, answer);
     }
 
-    /// Checks a command against the memory budget and proposes it. `answer` is called once.
+    /// Checks a command against the memory budget and proposes it. `respond` is called once.
     pub(super) fn submit(
         &self,
         command: Bytes,
@@ -433,8 +433,8 @@ impl Durable {
         );
     }
 
-    /// Answers a question, from memory or from the disk. The answer comes through
-    /// [`Durable::take`].
+    /// Executes a query, from memory or from the disk. The reply arrives through
+    /// [`ReplicaHandle::take`].
     pub fn look(&self, read: ReadState) {
         let ReadState { from, waiter, question } = read;
         let (outbox, state_reads) = (self.outbox.clone(), self.state_reads.clone());
@@ -505,7 +505,7 @@ impl Durable {
         self.outbox.messages.borrow_mut().pop_front()
     }
 
-    /// Proposals and questions without an answer yet.
+    /// Number of in-flight proposals and queries.
     pub fn in_flight(&self) -> usize {
         self.proposals.get() + self.state_reads.get()
     }
@@ -522,7 +522,7 @@ fn can_raise_version(group: &Group<Replica>, version: u16) -> bool {
     version <= group.max_version() && !roster.voters.is_empty() && roster.peers.is_empty()
 }
 
-/// Tells the webhook of a write, unless it certainly was not written.
+/// Notifies the webhook of a write, unless it is certain not to have been committed.
 fn note(
     webhook: &Queue,
     command: &[u8],
@@ -537,7 +537,7 @@ fn note(
     webhook.note(&Write { command, purpose, outcome });
 }
 
-/// The error as shards and clients know it.
+/// Converts the error for shards and clients.
 fn unready(error: ProposeError) -> Uncommitted {
     match error {
         ProposeError::Full => Uncommitted::Full,

@@ -22,7 +22,7 @@ pub struct Report {
     pub busy_ns: u64,
     /// True if other cores or HTTP tasks sent anything since the last update.
     pub is_stale: bool,
-    /// [`moved`] at the last update.
+    /// [`activity`] at the last update.
     moved: u64,
     trimmer: MemoryTrimmer,
 }
@@ -32,8 +32,7 @@ impl Report {
         now_ms >= self.next_ms
     }
 
-    /// When to wake for the next update. A core without activity has nothing new to show and sleeps
-    /// longer.
+    /// When to wake for the next update. An idle core has nothing new to report and sleeps longer.
     pub fn wake_at_ms(&self, sends: &Sends) -> u64 {
         let is_stale = self.is_stale || self.moved != moved(sends);
         if is_stale { self.next_ms } else { self.next_ms + QUIET_MS }
@@ -92,9 +91,9 @@ impl Report {
 /// that by itself only while it is used, and with a delay.
 #[derive(Debug, Default)]
 struct MemoryTrimmer {
-    /// Accepted and closed connections at the last check.
+    /// Connection churn (accepted plus closed) at the last check.
     seen: u64,
-    /// The same when memory was last returned.
+    /// Connection churn when memory was last returned.
     settled: u64,
     /// When to return memory a second time; 0 is never.
     again_ms: u64,

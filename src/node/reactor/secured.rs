@@ -1,4 +1,4 @@
-//! Clients of the gRPC port that speak TLS.
+//! TLS on the gRPC port.
 
 use super::core_state::CoreState;
 use super::limits::{HANDSHAKES_PER_TURN_MAX, OPENED_BYTES_KEPT};
@@ -13,15 +13,15 @@ use std::fmt::Display;
 /// The first byte of a TLS connection; HTTP/2 begins with a letter.
 const HANDSHAKE: u8 = 22;
 
-/// Handshakes that wait for their turn.
+/// Queues of TLS handshakes that have input to process.
 #[derive(Debug, Default)]
 pub struct Handshakes {
-    /// Those of clients that have got no answer yet.
+    /// Handshakes without any server response yet.
     new: VecDeque<Socket>,
-    /// Those that go on.
+    /// Handshakes in progress.
     begun: VecDeque<Socket>,
     is_turn_of_begun: bool,
-    /// For decrypted bytes, so that each receive needs no memory of its own.
+    /// Reused buffer for decrypted bytes.
     opened: Vec<u8>,
 }
 
@@ -35,8 +35,8 @@ impl Handshakes {
         queue.push_back(socket);
     }
 
-    /// Takes new ones and those that go on in turns. In one queue nobody of a crowd would be done
-    /// before all have their first answer, and by then most have run out of time.
+    /// Alternates between new and in-progress handshakes. With one queue, no handshake of a
+    /// connection storm would finish before all had started, and most would time out.
     fn next(&mut self) -> Option<Socket> {
         self.is_turn_of_begun = !self.is_turn_of_begun;
         let (first, second) = match self.is_turn_of_begun {
@@ -47,7 +47,7 @@ impl Handshakes {
     }
 }
 
-/// Queues what `write` appends for a client: encrypted, if it speaks TLS.
+/// Queues what `write` appends, encrypted if the connection uses TLS.
 pub(super) fn send_with(
     sends: &mut Sends,
     socket: Socket,
@@ -64,7 +64,7 @@ pub(super) fn send_with(
     }
 }
 
-/// Closes a connection. A client that speaks TLS is told that nothing was cut off.
+/// Closes a connection, with `close_notify` if it uses TLS.
 pub(super) fn close(
     sends: &mut Sends,
     socket: Socket,
@@ -78,7 +78,7 @@ pub(super) fn close(
 }
 
 impl CoreState {
-    /// Handles bytes on a port that speaks TLS.
+    /// Handles received bytes on a TLS-enabled port.
     pub(super) fn receive_secured(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) {
         let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
         if std::mem::take(&mut link.is_undecided) && !self.decide(sends, socket, bytes) {
@@ -88,7 +88,7 @@ impl CoreState {
         match &mut link.tls {
             None => self.receive(sends, socket, bytes),
             Some(session) if session.is_open() => self.decrypt(sends, socket, bytes),
-            // A signature takes as long as many calls, so those of a crowd are spread.
+            // A signature costs as much as many calls, so handshakes are spread over turns.
             Some(session) => {
                 if !session.hold(bytes) {
                     self.refuse_tls(
@@ -103,7 +103,7 @@ impl CoreState {
         }
     }
 
-    /// Finds out from the first byte whether a client speaks TLS. False if it is refused.
+    /// Detects TLS from the first byte. Returns false if the client is rejected.
     fn decide(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) -> bool {
         let Some(port) = &self.node.tls else { return true };
         if bytes.first() == Some(&HANDSHAKE) {
@@ -177,7 +177,7 @@ impl CoreState {
         self.handshakes.opened = opened;
     }
 
-    /// Closes the connection of a client that sends no more.
+    /// Closes the connection after the client's `close_notify`.
     fn let_go(&mut self, sends: &mut Sends, socket: Socket) {
         let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
         if !std::mem::replace(&mut link.leaving, true) {

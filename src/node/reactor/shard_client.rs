@@ -1,4 +1,4 @@
-//! How HTTP tasks of a core call the core's shard and wait for the answers.
+//! Lets the tasks of a core call its shard and await the replies.
 //!
 //! The tasks and the reactor run on the same thread, so there are no locks and nothing is shared
 //! with other cores. The reactor takes a call in its next turn; if it sleeps, it is woken.
@@ -20,7 +20,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-/// Low bits of a ticket: the index in `waiting`. The high bits distinguish successive calls that
+/// Low bits of a ticket: the index in `pending`. The high bits distinguish successive calls that
 /// used the same index.
 const PLACE_BITS: u32 = 16;
 
@@ -49,7 +49,7 @@ struct Waiting {
     ticket: u32,
     answer: Option<Answer>,
     waker: Option<Waker>,
-    /// Takes the answer in the place of a task.
+    /// Callback that receives the reply instead of a task.
     then: Option<Box<dyn FnOnce(Answer)>>,
 }
 
@@ -75,21 +75,21 @@ impl ShardClient {
         &self.0.audit
     }
 
-    /// Queues a call at once, not when the result is first polled, and returns a future for the
-    /// answer. Dropping the future drops the answer, but the call is still carried out. Refused at
-    /// once if [`CALLS_UNDER_WAY_MAX`] calls wait.
+    /// Queues a call immediately, not when first polled, and returns a future for the reply.
+    /// Dropping the future discards the reply, but the call is still executed. Rejected if
+    /// [`CALLS_IN_FLIGHT_MAX`] calls are pending.
     pub fn ask(&self, call: Call) -> Asked<'_> {
         self.asked(call, None)
     }
 
-    /// Like [`ShardClient::ask`], for long polls: if the future is dropped before the answer came,
-    /// `leave` is sent to the shard, so that it keeps nothing of the call.
+    /// Like [`ShardClient::call`], for long polls: if the future is dropped before the reply,
+    /// `cancel` is sent so that the shard releases the call.
     pub fn ask_held(&self, call: Call, leave: Call) -> Asked<'_> {
         self.asked(call, Some(Box::new(leave)))
     }
 
-    /// Like [`ShardClient::ask`], but the reactor hands the answer to `then`: cheaper than a task
-    /// that waits for it.
+    /// Like [`ShardClient::call`], but the reactor passes the reply to `then`, which is cheaper
+    /// than a task.
     pub fn ask_then(&self, call: Call, then: impl FnOnce(Answer) + 'static) {
         let Some(ticket) = self.enter() else { return then(busy()) };
         self.0.inner.borrow_mut().waiting[place_of(ticket)].then = Some(Box::new(then));
@@ -152,18 +152,18 @@ impl ShardClient {
         inner.calls.is_empty() && inner.acks.is_empty()
     }
 
-    /// Calls that wait for their answer.
+    /// Number of calls that await their reply.
     pub fn in_flight(&self) -> usize {
         self.0.inner.borrow().waiting.len()
     }
 
-    /// True if an answer has not been taken by its task yet.
+    /// True if a reply has not been taken by its task yet.
     #[cfg(test)]
     fn has_answers(&self) -> bool {
         self.0.inner.borrow().waiting.iter().any(|(_, waiting)| waiting.answer.is_some())
     }
 
-    /// Delivers the answer of a call. Called by the reactor.
+    /// Delivers the reply to a call. Called by the reactor.
     pub fn answer(&self, ticket: u32, answer: Answer) {
         let mut inner = self.0.inner.borrow_mut();
         let waiting =
@@ -182,13 +182,13 @@ impl ShardClient {
     }
 }
 
-/// The future of a call's answer.
+/// The future of a call's reply.
 #[derive(Debug)]
 pub struct Asked<'a> {
     shard_client: &'a ShardClient,
     /// `None`: the limit was reached.
     ticket: Option<u32>,
-    /// Sent to the shard if the future is dropped before an answer came.
+    /// Sent to the shard if the future is dropped before the reply.
     leave: Option<Box<Call>>,
 }
 
@@ -260,7 +260,7 @@ mod tests {
         assert!(shard_client.has_answers());
         assert_eq!(block_on(asked), Answer::Done);
         assert_eq!((shard_client.in_flight(), shard_client.has_answers()), (0, false));
-        // A late second answer is dropped, also if another call uses the same index now.
+        // A late second reply is dropped, even if another call uses the same index now.
         let mut next = Box::pin(shard_client.ask(call()));
         assert!(block_on(poll_once(&mut next)).is_none());
         shard_client.answer(ticket, Answer::UnknownInstance);
@@ -300,7 +300,7 @@ mod tests {
         let (ticket, _) = shard_client.take_call().expect("handed in");
         drop(asked);
         assert_eq!(shard_client.take_call(), Some((ticket, call())), "nobody waits any more");
-        // After an answer, read or not, dropping the future sends nothing.
+        // After a reply, read or not, dropping the future sends nothing.
         for read in [false, true] {
             let mut asked = Box::pin(shard_client.ask_held(call(), call()));
             assert!(block_on(poll_once(&mut asked)).is_none());

@@ -1,9 +1,9 @@
-//! gRPC calls that tasks of the core answer. The reactor passes their messages on, and sends what
-//! the tasks say.
+//! gRPC calls that are handled by tasks of the core. The reactor forwards requests to the tasks and
+//! sends their output.
 //!
-//! A stream's task sends its next message when the last one has left and the client reads. So a
-//! slow client costs one message, and the task can leave out what is outdated by then. Further
-//! messages of the client wait in the call's [`Inbox`], within limits.
+//! A stream's task sends its next message only after the previous one was written and the client is
+//! not congested. A slow client therefore costs one message, and the task can skip outdated
+//! updates. Further client messages wait in the call's bounded [`Inbox`].
 
 mod gate;
 mod inbox;
@@ -30,18 +30,18 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 
-/// Answers calls.
+/// Handles the calls of a set of gRPC methods.
 pub trait Handler {
     /// The method of a path, if it is one of this handler's.
     fn method(&self, path: &[u8]) -> Option<Method>;
 
-    /// Answers a unary call without a task, which costs as much as a question to the shard. Gives
-    /// `reply` back if the call needs one.
+    /// Handles a unary call without spawning a task, which costs as much as a shard call. Returns
+    /// `reply` if the call needs a task.
     fn answer_directly(self: Rc<Self>, _: Method, _: &[u8], reply: Reply) -> Option<Reply> {
         Some(reply)
     }
 
-    /// Answers one call. The future is dropped when the client gives up.
+    /// Handles one call. The future is dropped when the client cancels.
     fn answer(self: Rc<Self>, call: Call) -> Pin<Box<dyn Future<Output = ()>>>;
 }
 
@@ -52,9 +52,9 @@ pub type Metadata = Vec<(String, String)>;
 pub struct Call {
     pub method: Method,
     pub message: Vec<u8>,
-    /// The client's further messages. A task that wants none drops it.
+    /// The client's further messages. A task that needs none drops it.
     pub inbox: Inbox,
-    /// Only fields that may say who calls.
+    /// Only the fields that may carry credentials.
     pub metadata: Metadata,
     pub peer: IpAddr,
     pub client: Client,
@@ -93,12 +93,12 @@ impl From<Bytes> for Encoded {
     }
 }
 
-/// What a task says.
+/// A handler task's output for its client.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Said {
-    /// The answer of a unary call.
+    /// The response of a unary call.
     Reply(Encoded),
-    /// A message on a stream that goes on.
+    /// A message on a stream that stays open.
     Push(Encoded),
     /// The end of a stream that succeeded.
     Finish,
@@ -133,8 +133,8 @@ struct Shared {
     large_gate: Gate,
     /// Connections that have reached [`PENDING_BYTES_MAX`].
     blocked: RefCell<HashSet<ConnKey, ahash::RandomState>>,
-    /// Of each connection, the metadata of calls whose message has not arrived yet. Apart from
-    /// `running`, since nearly all connections have none most of the time.
+    /// Per connection, the metadata of calls whose first message has not arrived. Separate from
+    /// `running`, because it is almost always empty.
     metadata: RefCell<ByConnection<VecDeque<(u32, Metadata)>>>,
     running: RefCell<ByConnection<Vec<Running>>>,
     payloads: PayloadCalls,
@@ -148,7 +148,7 @@ struct Running {
     _task: Task<()>,
 }
 
-/// Whether a stream's client takes more.
+/// Backpressure state of a stream.
 #[derive(Debug, Default)]
 struct Flow {
     is_full: Cell<bool>,
@@ -164,7 +164,7 @@ impl Flow {
     }
 }
 
-/// Where the answer of a call goes.
+/// The destination of a call's response.
 pub struct Reply {
     calls: TaskCalls,
     conn: ConnKey,
@@ -172,7 +172,7 @@ pub struct Reply {
 }
 
 impl Reply {
-    /// Answers a unary call, or ends a call that failed.
+    /// Responds to a unary call, or fails a call.
     pub fn end(self, said: Said) {
         self.say(said);
     }
@@ -201,7 +201,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// Answers a unary call, or ends a call that failed.
+    /// Responds to a unary call, or fails a call.
     pub fn end(self, said: Said) {
         self.reply.end(said);
     }
@@ -237,7 +237,7 @@ impl Client {
         })
     }
 
-    /// Sends a message, and waits until the client takes another one.
+    /// Sends a message, and waits until the client can accept another.
     pub fn push(&self, message: impl Into<Encoded>) -> impl Future<Output = ()> {
         self.flow.is_full.set(true);
         self.reply.say(Said::Push(message.into()));
@@ -274,7 +274,7 @@ impl TaskCalls {
         }))
     }
 
-    /// The requests of Nacos' gRPC that tasks answer.
+    /// The Nacos gRPC requests that tasks handle.
     pub fn payloads(&self) -> &PayloadCalls {
         &self.0.payloads
     }
@@ -284,7 +284,7 @@ impl TaskCalls {
         self.0.handlers.borrow_mut().push((first, handler));
     }
 
-    /// The method of a path, if a task answers it.
+    /// The method of a path, if a task handles it.
     pub fn method(&self, path: &[u8]) -> Option<Method> {
         self.0.handlers.borrow().iter().find_map(|(_, handler)| handler.method(path))
     }
@@ -302,14 +302,14 @@ impl TaskCalls {
         }
         let mut all = self.0.metadata.borrow_mut();
         let of = all.entry(conn).or_default();
-        // Older calls have ended: a connection has no more at a time.
+        // The oldest call must have ended, because a connection cannot have more at a time.
         if of.len() >= TASK_CALLS_PER_CONNECTION_MAX {
             of.pop_front();
         }
         of.push_back((stream, metadata));
     }
 
-    /// Forgets the metadata of a call.
+    /// Removes and returns the metadata of a call.
     fn take_metadata(&self, conn: ConnKey, stream: u32) -> Option<Metadata> {
         let mut all = self.0.metadata.borrow_mut();
         let of = all.get_mut(&conn)?;
@@ -357,13 +357,13 @@ impl TaskCalls {
         let call = Call { method, message, inbox, metadata, peer, client };
         let _task = executor::spawn(handler.answer(call));
         if of.capacity() == 0 {
-            // Most have one stream, and many may be idle.
+            // Most connections have one stream, and many may be idle.
             of.reserve_exact(1);
         }
         of.push(Running { stream, flow, waiting, _task });
     }
 
-    /// The client says no more on a stream.
+    /// The client has half-closed a stream.
     pub(super) fn half_closed(&self, conn: ConnKey, stream: u32) {
         let all = self.0.running.borrow();
         let running = all.get(&conn).and_then(|all| all.iter().find(|of| of.stream == stream));
@@ -375,13 +375,13 @@ impl TaskCalls {
         self.fail(conn, stream, Status::InvalidArgument, text);
     }
 
-    /// Ends a call in the place of its task, which is dropped when this has been sent.
+    /// Fails a call on behalf of its task, which is dropped once the error is sent.
     fn fail(&self, conn: ConnKey, stream: u32, status: Status, text: String) {
         let said = Said::Fail { status, text, details: Vec::new() };
         self.0.said.borrow_mut().push_back((conn, stream, said));
     }
 
-    /// The client has given up a call, or it has ended.
+    /// Removes a call that was cancelled or has ended.
     pub(super) fn drop_call(&self, conn: ConnKey, stream: u32) {
         drop(self.take_metadata(conn, stream));
         let mut all = self.0.running.borrow_mut();
@@ -447,7 +447,8 @@ impl TaskCalls {
         }
     }
 
-    /// A message of a stream has left, or a client reads again: its tasks may go on.
+    /// Resumes a stream after its message was written, or all streams once the client is no longer
+    /// congested.
     pub(super) fn go_on(&self, conn: ConnKey, stream: Option<u32>) {
         self.unblock(conn);
         let all = self.0.running.borrow();

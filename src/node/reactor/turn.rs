@@ -25,7 +25,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
 
-/// Everything that the event loop of one core works on.
+/// The event loop of one core, and its state.
 pub struct Turn {
     pub engine: Engine,
     pub core_state: CoreState,
@@ -36,7 +36,7 @@ pub struct Turn {
     /// How long a stopping node waits for clients to disconnect.
     pub drain_ms: u64,
     pub report: Report,
-    /// Free entries for changes in the lane to each core; updated before each drain.
+    /// Free capacity for changes in the channel to each core; updated before each drain.
     pub room: Vec<usize>,
     /// How many more pushes may be sent before input is read again; starts at [`PUSHES_IN_A_ROW`].
     pub in_a_row: usize,
@@ -52,7 +52,7 @@ pub struct Turn {
     pub started: Option<Started>,
 }
 
-/// See [`Turn::started`].
+/// See [`Reactor::started`].
 pub type Started = SyncSender<Result<(), Failure>>;
 
 impl Turn {
@@ -85,7 +85,7 @@ impl Turn {
             let wake_at_ms = self.core_state.next_due().unwrap_or(u64::MAX);
             let wake_at_ms = wake_at_ms.min(self.report.wake_at_ms(self.engine.sends()));
             let stopping = self.stopping_since_ms.is_some();
-            // The end of a hold wakes no core.
+            // Releasing a shutdown hold wakes no core, so poll.
             let wake_at_ms =
                 if stopping { wake_at_ms.min(now_ms + STOP_POLL_MS) } else { wake_at_ms };
             let (port, stop, shard_client) =
@@ -123,7 +123,7 @@ impl Turn {
             !progress.more && messages < MESH_PER_TURN_MAX && calls < CALLS_PER_TURN_MAX;
         let sends = self.engine.sends();
         if all_input_seen {
-            // Silent clients are detected only after all their input was handled.
+            // Idle clients are detected only after all their input was handled.
             self.core_state.tick(sends);
         }
         self.core_state.run_timers(sends);
@@ -182,12 +182,12 @@ impl Turn {
             core_state.tell_shard(sends, Message::Open { ticket, call });
             taken += 1;
         }
-        // Some calls are answered as soon as the shard has replied.
+        // Some task calls complete as soon as the shard has replied.
         taken + core_state.take_said(sends)
     }
 
-    /// Opens the gRPC port once the log was replayed, not earlier: SDKs that are refused by a
-    /// server take longer to return than those that cannot connect.
+    /// Opens the gRPC port only after the log is replayed: SDKs take longer to retry a server that
+    /// rejected them than one that was unreachable.
     fn follow_start(&mut self) {
         if self.core_state.shard.started() || !self.tables.is_ready() {
             return;
@@ -214,7 +214,7 @@ impl Turn {
         taken
     }
 
-    /// Sends pushes, changes and requests that waited for room.
+    /// Sends pushes, changes and requests that waited for capacity.
     ///
     /// Only a few pushes are sent per turn while
     /// * too many bytes wait for the kernel: they occupy our memory, but clients that read must not
@@ -290,7 +290,7 @@ impl Turn {
         outgoing.give_back();
     }
 
-    /// Starts to stop: accepts no more connections and tells the shard.
+    /// Starts the shutdown once requested: stops accepting connections and notifies the shard.
     fn follow_stop(&mut self) {
         if self.stop.phase() == Phase::Running || self.stopping_since_ms.is_some() {
             return;

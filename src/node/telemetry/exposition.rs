@@ -1,5 +1,5 @@
-//! The text of a scrape: Nacos' metric names, which published dashboards use (`ops.md` 10), and our
-//! own.
+//! Renders the Prometheus exposition: Nacos' metric names, which published dashboards use (`ops.md`
+//! 10), and our own.
 
 mod cluster;
 mod reference;
@@ -54,7 +54,7 @@ impl Format {
 /// The set of metrics on a page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Page {
-    /// Metrics without complaints by `promtool check metrics`: `/metrics`.
+    /// Only metrics that pass `promtool check metrics`: `/metrics`.
     Clean,
     /// Also the metrics that published dashboards use although their names break Prometheus' rules:
     /// `/actuator/prometheus`. Their values are also available under other names.
@@ -305,7 +305,7 @@ impl Scrape {
     }
 }
 
-/// Metrics of what a node may have or not: TLS, other members.
+/// Metrics of optional features: TLS and clustering.
 impl Scrape {
     fn handshakes(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let ports = &self.metrics.shape().handshakes;

@@ -127,7 +127,7 @@ impl Readiness {
 /// The kind of a health request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Probe {
-    /// Always successful while the process answers.
+    /// Succeeds whenever the process responds.
     Liveness,
     /// Successful while the node accepts clients.
     Readiness,
@@ -150,7 +150,7 @@ pub enum Shape {
 /// The failure text of Nacos.
 const NOT_READY: &str = "naming not in readiness";
 
-/// Answers a health request.
+/// Builds the response to a health request.
 pub fn answer(probe: Probe, shape: Shape, state: State) -> Reply {
     let fine = probe == Probe::Liveness || state == State::Up;
     match (shape, fine) {

@@ -1,4 +1,4 @@
-//! The last hour of a few figures of this node, in memory, for the console's charts.
+//! An in-memory history of a few metrics over the last hour, for the console's charts.
 
 use crate::telemetry::counter::{Counter, Gauge};
 use crate::telemetry::histogram::{Counts, Series};
@@ -15,7 +15,7 @@ const INTERVAL_MS: u64 = 10_000;
 /// Samples kept; the oldest is dropped for a new one.
 const SAMPLES_MAX: usize = 360;
 
-/// The figures of one interval.
+/// The values of one interval.
 #[derive(Debug, Clone, Copy)]
 struct Sample {
     /// The end of the interval.
@@ -43,7 +43,7 @@ impl History {
         self.0.store(Arc::new(samples));
     }
 
-    /// One array for each figure.
+    /// One array per metric.
     pub fn to_json(&self) -> Value {
         let samples = self.0.load();
         let column = |figure: fn(&Sample) -> Value| Value::from_iter(samples.iter().map(figure));

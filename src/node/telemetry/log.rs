@@ -1,8 +1,8 @@
 //! The log: its filter, its format, and levels that change at run time.
 //!
-//! Each core writes its own lines to standard error, and would block if their reader is slow. That
-//! is why nothing is logged per request, unless an operator wants to know who changed what
-//! (`plugins::audit`) or what some clients do (`plugins::limits::watched`).
+//! Each core writes its own lines to standard error, and blocks if the reader is slow. So nothing
+//! is logged per request, except for the audit log (`audit`) and monitored clients
+//! (`rate_limit::watched`).
 
 use crate::telemetry::log_escape::{JsonStderr, TextFields};
 use std::io::{self, IsTerminal};
@@ -10,12 +10,12 @@ use std::sync::OnceLock;
 use tracing_subscriber::filter::{Directive, ParseError};
 use tracing_subscriber::{EnvFilter, reload};
 
-/// The default filter: all warnings, the lines at the start, and the writes of the Kubernetes sync.
-/// Of openraft errors only: while a member does not answer it warns ten times a second, and this
-/// node says so once.
+/// The default filter: all warnings, the startup lines, and the writes of the Kubernetes sync. For
+/// openraft only errors: it warns ten times a second about an unreachable member, which this node
+/// logs once.
 const QUIET: &str = "warn,openraft=error,nacre::start=info,nacre::kubernetes=info";
 
-/// Who lists a client to be watched wants its lines, unless the filter says otherwise.
+/// Monitored clients are logged unless the filter disables them.
 const WATCHED: &str = "nacre::watched=info";
 
 /// The Kubernetes client logs each failed attempt, and responses that may contain Secrets.
@@ -125,10 +125,10 @@ const PARTS: &[(&str, &str)] = &[
     ("nacre", "nacre"),
 ];
 
-/// Sets the level of a part of the log until the process ends.
+/// Sets the level of a log target until the process ends.
 ///
 /// # Errors
-/// The part or the level is unknown.
+/// The target or the level is unknown.
 pub fn set_level(name: &str, level: &str) -> Result<(), LogError> {
     let directive = directive(name, level)?.parse()?;
     match FILTER.get() {
@@ -145,7 +145,7 @@ fn directive(name: &str, level: &str) -> Result<String, LogError> {
     if name.eq_ignore_ascii_case("root") {
         return Ok(level.to_ascii_lowercase());
     }
-    // Names such as `config-dump` or `naming-push` belong to the part that they begin with.
+    // Names such as `config-dump` or `naming-push` map to the target of their prefix.
     let part = PARTS.iter().find(|(known, _)| {
         let rest = name.strip_prefix(known);
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))

@@ -1,5 +1,4 @@
-//! The nodes of the cluster, as this one sees them: written by the links between the nodes, read by
-//! every core.
+//! This node's view of the cluster members: written by the cluster task, read by every core.
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use std::collections::BTreeMap;
@@ -19,13 +18,14 @@ pub struct Member {
     pub is_voter: bool,
     /// Log entries that it lacks; known only on the leader.
     pub lag: Option<u64>,
-    /// Slots in which its ephemeral instances differed from this node's when last compared.
+    /// Number of slots whose ephemeral instances differed from this node's at the last digest
+    /// comparison.
     pub differ: Option<usize>,
-    /// Connected clients, if it answers.
+    /// Connected clients, if it is reachable.
     pub clients: Option<u64>,
 }
 
-/// Whether a member answers.
+/// Whether a member is reachable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Standing {
     /// This node.
@@ -48,7 +48,7 @@ pub struct ClusterHealth {
     pub leader_transfers: u64,
 }
 
-/// All members, this node among them; empty if it runs alone. Cheap to clone.
+/// All members, including this node; empty on a standalone node. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub struct Members(Arc<Known>);
 
@@ -101,17 +101,17 @@ impl Members {
         true
     }
 
-    /// Connections refused since the start on the port for other nodes.
+    /// Number of connections rejected on the peer port.
     pub fn refused(&self) -> u64 {
         self.0.refused.load(Ordering::Relaxed)
     }
 
-    /// Services that lost much when a member did not come back.
+    /// Number of services that had a sudden loss of instances after a member departed.
     pub fn halved(&self) -> u64 {
         self.0.halved.load(Ordering::Relaxed)
     }
 
-    /// Services that would have, and kept their instances for a while.
+    /// Number of services whose sudden loss was deferred by a grace period.
     pub fn spared(&self) -> u64 {
         self.0.spared.load(Ordering::Relaxed)
     }

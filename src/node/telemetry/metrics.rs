@@ -76,7 +76,7 @@ pub struct CoreMetrics {
     kinds: [PerKind; KINDS],
     /// By [`Series::index`]; 25 KiB each, allocated by the first value.
     histograms: [OnceLock<Box<[Cell]>>; Series::COUNT],
-    /// By the path numbers of [`Shape::paths`]; the last entry is for unknown paths.
+    /// By the path numbers of [`MetricsConfig::paths`]; the last entry is for unknown paths.
     paths: Box<[OnceLock<Box<PerPath>>]>,
     /// Connections closed, by HTTP/2 reason; the reasons are given to [`Metrics::new`].
     http2_closed: Box<[Cell]>,
@@ -127,7 +127,7 @@ impl CoreMetrics {
         self.gauges[gauge as usize].set(value);
     }
 
-    /// Counts an answered request. `error_code` is that of the response, 0 for success.
+    /// Counts a completed request. `error_code` is that of the response, 0 for success.
     pub fn request(&self, kind: Kind, error_code: i32, latency_us: u64) {
         let row = &self.kinds[request::tag(kind).index];
         let column = request::outcome(error_code);
@@ -144,8 +144,7 @@ impl CoreMetrics {
         self.histograms[series.index()].get_or_init(allocate)[histogram::bucket(latency_ns)].add(1);
     }
 
-    /// Counts an answered request of the HTTP port. A `path` beyond the last number means an
-    /// unknown path.
+    /// Counts a completed HTTP request. An out-of-range `path` means an unknown path.
     pub fn path(&self, path: usize, method: &str, status: u16, latency_us: u64) {
         let Some(row) = self.paths.get(path).or(self.paths.last()) else { return };
         let row = row.get_or_init(Box::default);
@@ -182,7 +181,7 @@ impl CoreMetrics {
         }
     }
 
-    /// Forgets old maximum latencies. Call it regularly, like [`Self::gauge`].
+    /// Rotates the window of maximum latencies. Call it regularly, like [`Self::gauge`].
     pub fn age(&self, tick_ms: u64) {
         if tick_ms.saturating_sub(self.window_start_ms.get()) < MAX_WINDOW_MS {
             return;
@@ -198,7 +197,7 @@ impl CoreMetrics {
     }
 }
 
-/// The lists and limits by which [`Metrics`] are kept.
+/// The label sets, limits and additional sources of [`Metrics`].
 #[derive(Debug, Clone, Default)]
 pub struct Shape {
     /// The reasons counted by [`CoreMetrics::set_http2_closed`].
@@ -211,14 +210,14 @@ pub struct Shape {
     /// The nodes of the cluster.
     pub members: Members,
     pub readiness: Readiness,
-    /// Of each port that speaks TLS.
+    /// Handshake counters of each TLS port.
     pub handshakes: Vec<Handshakes>,
-    /// What counts by itself: rules for requests, the webhook.
+    /// Components with their own counters, such as rate limits and the webhook.
     pub tallied: Vec<Arc<dyn Tallied>>,
 }
 
 impl Shape {
-    /// Adds what counts by itself.
+    /// Adds a component with its own counters.
     pub fn with(mut self, tallied: Arc<dyn Tallied>) -> Self {
         self.tallied.push(tallied);
         self
@@ -232,7 +231,7 @@ pub struct Bounds {
     pub connections: u64,
     /// HTTP connections of each core.
     pub http_connections: u64,
-    /// Free bytes below which writes are refused.
+    /// Free bytes below which writes are rejected.
     pub reserve_bytes: u64,
 }
 
@@ -291,7 +290,7 @@ impl Metrics {
         Core { metrics: Arc::clone(self), core }
     }
 
-    /// The value given to [`Metrics::of`].
+    /// The value given to [`Metrics::with_config`].
     pub fn shape(&self) -> &Shape {
         &self.shape
     }
@@ -383,7 +382,7 @@ impl Metrics {
         sum
     }
 
-    /// The gRPC requests that were answered, of all types.
+    /// Completed gRPC requests of all types.
     pub(super) fn requests(&self) -> u64 {
         self.sum(|core| core.kinds.iter().flat_map(|kind| &kind.count).map(Cell::get).sum())
     }

@@ -1,4 +1,4 @@
-//! Data of the kernel about this process and machine, read at each scrape.
+//! Process and host statistics from the kernel, read at each scrape.
 //!
 //! Reads a few small files in /proc, which takes some 50 µs in all and never waits for a disk.
 

@@ -1,4 +1,5 @@
-//! Counters that any thread may add to. Cores have [`metrics`](super::metrics), which cost less.
+//! Atomic counters and gauges for any thread. Cores use [`metrics`](super::metrics), which are
+//! cheaper.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -21,7 +22,7 @@ pub struct GaugeFamily {
     pub series: Vec<(Vec<(&'static str, String)>, u64)>,
 }
 
-/// What has counters of its own; all of one family follow each other.
+/// A component with its own metrics. Counters of one family must be adjacent.
 pub trait Tallied: std::fmt::Debug + Send + Sync {
     fn tallies(&self) -> Vec<&Tally>;
 
@@ -69,7 +70,7 @@ impl Tally {
         self.count.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// For a counter that is kept elsewhere.
+    /// Mirrors a counter that is maintained elsewhere.
     pub fn raise_to(&self, count: u64) {
         self.count.fetch_max(count, Ordering::Relaxed);
     }

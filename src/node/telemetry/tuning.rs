@@ -1,8 +1,8 @@
 //! `nacre tuning`: compares the settings of this host with those recommended for a number of
 //! clients.
 //!
-//! [`Facts`] reads the host, [`judge`] only compares, so each row can be tested. The reasons and
-//! the measured effect of each setting are in `tuning/README.md`.
+//! [`HostInfo`] reads the host and [`evaluate`] only compares, so each row can be tested. The
+//! reasons and the measured effect of each setting are in `tuning/README.md`.
 
 mod host;
 mod rows;

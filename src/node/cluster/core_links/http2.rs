@@ -1,4 +1,4 @@
-//! The HTTP/2 of a core link: one request for each message, and one request at a time.
+//! HTTP/2 on a core link: one request per message, and one request at a time.
 
 use super::LinkError;
 use crate::cluster::limits::{LINK_IDLE, LINK_RESPONSE, LINK_WINDOW_BYTES, MESSAGE_BYTES_MAX};

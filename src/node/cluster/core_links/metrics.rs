@@ -1,4 +1,4 @@
-//! Which path carries the replication of ephemeral instances, and how its links fare.
+//! Metrics of Distro replication: bytes by path, open core links and link failures.
 
 use super::LinkError;
 use crate::telemetry::tally::{GaugeFamily, Tallied, Tally};
@@ -14,7 +14,7 @@ pub enum Direction {
 
 const DIRECTIONS: [&str; 2] = ["sent", "received"];
 
-/// By direction. Only their core writes them; a scrape adds them up.
+/// Indexed by direction. Written only by the owning core; a scrape sums them.
 #[derive(Debug, Default)]
 struct CoreCounts {
     bytes: [AtomicU64; 2],

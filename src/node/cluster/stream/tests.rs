@@ -41,7 +41,7 @@ fn nodes_with_the_same_secret_talk() {
     assert_eq!(meet("sixteen letters!", "sixteen letters!\n").unwrap(), vec![7; 100_000]);
 }
 
-/// While the secret is changed, old and new nodes talk: each accepts both.
+/// During rotation, old and new nodes can connect because each accepts both secrets.
 #[test]
 fn a_secret_can_be_changed_node_by_node() {
     let (old, both, new) =

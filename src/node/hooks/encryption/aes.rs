@@ -1,8 +1,8 @@
-//! The algorithm `aes`, byte for byte as Nacos' official plugin has it (`wire/plugins.md` 3):
-//! AES-CBC with PKCS #7 padding, everything as text.
+//! The `aes` algorithm, byte-compatible with Nacos' official plugin (`wire/plugins.md` 3): AES-CBC
+//! with PKCS #7 padding, with keys and ciphertext encoded as text.
 //!
-//! The key travels unwrapped beside the text, as with that plugin. So it hides contents from who
-//! sees them in passing, not from who can read the store.
+//! As in that plugin, the key is stored unwrapped next to the ciphertext. This prevents casual
+//! disclosure, but does not protect against anyone who can read the store.
 
 use aes::{Aes128, Aes192, Aes256};
 use base64::Engine;
@@ -64,8 +64,8 @@ pub fn decrypt(key: &str, content: &str) -> Option<String> {
     String::from_utf8(plain.ok()?).ok()
 }
 
-/// The bytes of a key and its initialization vector. Its length depends on the Java version that
-/// made it: 16 or 32 bytes.
+/// Decodes a key and its initialization vector. The key has 16 or 32 bytes, depending on the Java
+/// version that generated it.
 fn parts(key: &str) -> Option<(Vec<u8>, [u8; VECTOR_BYTES])> {
     let text = STANDARD.decode(key.trim()).ok()?;
     if text.len() > KEY_TEXT_BYTES_MAX {
@@ -86,7 +86,7 @@ mod tests {
     const LONG: &str =
         "MDAxMTIyMzM0NDU1NjY3Nzg4OTlhYWJiY2NkZGVlZmYwMDExMjIzMzQ0NTU2Njc3ODg5OWFhYmJjY2RkZWVmZg==";
 
-    /// Made with OpenSSL; the tests of the Java SDK compare with Java's own ciphers.
+    /// Generated with OpenSSL; the Java SDK tests compare with Java's own ciphers.
     #[test]
     fn texts_are_those_of_the_official_plugin() {
         for (key, content, text) in [

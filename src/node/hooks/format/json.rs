@@ -1,4 +1,4 @@
-//! Whether a text is JSON, and whether each key of an object is there once.
+//! Checks JSON syntax and detects duplicate keys.
 
 use super::Problem;
 use serde::de::{
@@ -17,8 +17,7 @@ pub fn check(content: &str) -> Result<(), Problem> {
     })
 }
 
-/// Looks for keys that are there twice in a content that is JSON: readers take the last value, or
-/// the first, without a word.
+/// Finds duplicate keys in valid JSON. Parsers silently keep either the first or the last value.
 ///
 /// # Errors
 /// The first such key.
@@ -26,7 +25,7 @@ pub fn check_keys(content: &str) -> Result<(), Problem> {
     let mut reader = serde_json::Deserializer::from_str(content);
     Unique.deserialize(&mut reader).map_err(|error| {
         let (line, end) = place(content, &error);
-        // The reader stands behind the key.
+        // The parser has stopped just after the key.
         let key = line[..end].trim_end().strip_suffix('"').unwrap_or(&line[..end]);
         let is_escaped = |at: usize| {
             let slashes = key[..at].bytes().rev().take_while(|byte| *byte == b'\\').count();
@@ -37,7 +36,7 @@ pub fn check_keys(content: &str) -> Result<(), Problem> {
     })
 }
 
-/// The line of an error, and the end of what was read of it.
+/// The line of an error, and the offset in it at which parsing stopped.
 fn place<'a>(content: &'a str, error: &serde_json::Error) -> (&'a str, usize) {
     let line = content.split('\n').nth(error.line().saturating_sub(1)).unwrap_or_default();
     (line, line.floor_char_boundary(error.column()))
@@ -50,7 +49,7 @@ fn problem(error: &serde_json::Error, line: &str, at: usize) -> Problem {
     Problem { line: error.line().max(1), column, why }
 }
 
-/// Reads a value and forgets it, but refuses repeated keys.
+/// Parses and discards a value, rejecting duplicate keys.
 struct Unique;
 
 impl<'de> DeserializeSeed<'de> for Unique {

@@ -1,4 +1,4 @@
-//! What is wrong with a TOML content.
+//! Checks TOML syntax.
 
 use super::{PROBLEMS_MAX, Problem};
 use toml::de::DeTable;

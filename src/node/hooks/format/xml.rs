@@ -1,11 +1,11 @@
-//! Whether a text is well-formed XML: one element at the top, every element closed in order.
+//! Checks that XML is well-formed: one root element, and all elements closed in order.
 
 use super::Problem;
 use quick_xml::Reader;
 use quick_xml::events::attributes::AttrError;
 use quick_xml::events::{BytesStart, Event};
 
-/// Checks a content. External parts are never read.
+/// Checks a content. External entities are never loaded.
 ///
 /// # Errors
 /// What is wrong, and where.
@@ -51,7 +51,7 @@ pub fn check(content: &str) -> Result<(), Problem> {
 
 fn check_attributes(content: &str, at: usize, element: &BytesStart<'_>) -> Result<(), Problem> {
     let Some(error) = element.attributes().find_map(Result::err) else { return Ok(()) };
-    // Counted from behind the `<`.
+    // Offsets are relative to the byte after the `<`.
     let (inside, why) = match error {
         AttrError::ExpectedEq(inside) => (inside, "expected `=` after the attribute name"),
         AttrError::ExpectedValue(inside) => (inside, "missing attribute value"),

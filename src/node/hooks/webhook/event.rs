@@ -1,4 +1,4 @@
-//! Writes an event. The core that applies the write does it, once for each: a few microseconds.
+//! Encodes webhook events, on the core that applies the write. Each takes a few microseconds.
 
 use super::{Format, Settings};
 use nacre_proto::code::Code;
@@ -18,18 +18,18 @@ const DATE_CHARS: usize = 19;
 /// A change of a config, ready to be sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
-    /// Stays the same when the event is sent again.
+    /// Unchanged across retries.
     pub id: String,
     /// One line of JSON.
     pub body: String,
 }
 
-/// A write that has been decided.
+/// A write and its outcome.
 #[derive(Debug)]
 pub struct Write<'a> {
     pub command: &'a [u8],
     pub purpose: Purpose,
-    /// The text is why it is not known whether the write was done.
+    /// `Err`: the reason why the outcome is unknown.
     pub outcome: Result<&'a Decision, &'a str>,
 }
 
@@ -109,7 +109,7 @@ fn single(
             },
             "subject": format!("{}/{}/{}", name.namespace, name.group, name.data_id),
             "time": iso_date(change.at_ms),
-            // Rises with every change in the cluster, whichever node sends the event.
+            // Increases with every change in the cluster, whichever node sends the event.
             "sequence": revision.map(|revision| format!("{revision:020}")),
             "datacontenttype": "application/json",
             "data": payload,
@@ -139,7 +139,7 @@ fn config_change<'a>(command: &Command<'a>) -> Option<ConfigChange<'a>> {
     })
 }
 
-/// Nacos' names of what was done.
+/// Nacos' name for the action.
 fn action(is_removal: bool, purpose: Purpose) -> &'static str {
     match (is_removal, purpose) {
         (false, Purpose::Open) => "publishOrUpdateByHttp",
@@ -155,7 +155,7 @@ fn reason(code: Code, text: &str) -> String {
     if text.is_empty() { code.text().to_owned() } else { text.to_owned() }
 }
 
-/// The first UTF-16 units of a text; a character is never halved.
+/// Truncates to `units_max` UTF-16 units, at a character boundary.
 fn cut(text: &str, units_max: usize) -> &str {
     if text.len() <= units_max {
         return text;

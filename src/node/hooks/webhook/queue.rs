@@ -1,5 +1,5 @@
-//! Events that wait to be sent: written by the core that applies writes, read by the webhook's
-//! thread. Neither waits for the other.
+//! The non-blocking queue of undelivered events, from the core that applies writes to the webhook
+//! thread.
 
 use super::Settings;
 use super::event::{self, Event, Write};
@@ -17,14 +17,14 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::Thread;
 
-/// Events that may wait, and the bytes of their bodies.
+/// Maximum number of queued events, and total size of their bodies.
 const EVENTS_MAX: usize = 65_536;
 const BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// On a small node the queue gets this fraction of the heap limit, so that it cannot exhaust it.
 const HEAP_LIMIT_DIVISOR: u64 = 16;
 
-/// Where the events are kept that were not sent when the node stopped.
+/// The file that stores undelivered events across a restart.
 pub const FILE: &str = "webhook.events";
 
 /// The queue of one node.
@@ -33,7 +33,7 @@ pub struct Queue {
     pub settings: Settings,
     events: ArrayQueue<Box<Event>>,
     bytes: AtomicUsize,
-    /// The thread that sends them, to be woken.
+    /// The sender thread, for unparking.
     thread: OnceLock<Thread>,
     stopping: AtomicBool,
     pub sent: Tally,
@@ -42,7 +42,7 @@ pub struct Queue {
     pub failed: Tally,
 }
 
-/// The events that an earlier run has left, oldest first.
+/// Undelivered events of the previous run, oldest first.
 pub type Waiting = VecDeque<Event>;
 
 impl Queue {
@@ -93,19 +93,19 @@ impl Queue {
         }
     }
 
-    /// The oldest event.
+    /// Removes and returns the oldest event.
     pub(super) fn take(&self) -> Option<Event> {
         let event = *self.events.pop()?;
         self.bytes.fetch_sub(event.body.len(), Ordering::Relaxed);
         Some(event)
     }
 
-    /// Names the thread that sends the events.
+    /// Registers the sender thread.
     pub(super) fn serve_with(&self, thread: Thread) {
         let _ = self.thread.set(thread);
     }
 
-    /// Ends the thread after the try under way.
+    /// Stops the sender thread after its current attempt.
     pub fn stop(&self) {
         self.stopping.store(true, Ordering::Release);
         if let Some(thread) = self.thread.get() {
@@ -124,8 +124,8 @@ impl Tallied for Queue {
     }
 }
 
-/// Reads the events that the last run left. Their file stays until they are sent: after a crash
-/// some may arrive twice, with the same id.
+/// Loads the undelivered events of the previous run. The file remains until they are sent, so after
+/// a crash some may arrive twice, with the same id.
 pub fn left_over(data: &Path, texts: &SmallFileCipher) -> Waiting {
     let read = fs::read(data.join(FILE)).and_then(|bytes| texts.opened(FILE, bytes));
     let text = match read.and_then(|bytes| String::from_utf8(bytes).map_err(io::Error::other)) {
@@ -143,12 +143,12 @@ pub fn left_over(data: &Path, texts: &SmallFileCipher) -> Waiting {
     text.lines().filter_map(event).collect()
 }
 
-/// Forgets the events that the last run left: they are sent.
+/// Deletes the backlog file once its events are delivered.
 pub(super) fn forget(data: &Path) {
     let _ = fs::remove_file(data.join(FILE));
 }
 
-/// Keeps events for the next run.
+/// Saves undelivered events for the next run.
 ///
 /// # Errors
 /// The file cannot be written.

@@ -1,4 +1,4 @@
-//! The webhook's thread: one event after the other, each until it was taken or refused.
+//! The webhook thread: sends events sequentially, retrying each until it is accepted or rejected.
 
 use super::event::Event;
 use super::post::{self, Client, Outcome};
@@ -10,14 +10,14 @@ use std::path::Path;
 use std::thread::{current, park, park_timeout};
 use std::time::Duration;
 
-/// Tries of an event that the receiver answers with status 500, as in Nacos: such an event must not
-/// hold up the others for ever.
+/// Maximum attempts for an event that gets status 500, as in Nacos, so that it cannot block the
+/// others forever.
 const FAILED_TRIES_MAX: u32 = 7;
 
-/// Longest wait between two tries, seconds. The waits before are 1, 4 and 9, as in Nacos.
+/// Maximum backoff between attempts, in seconds. The earlier delays are 1, 4 and 9, as in Nacos.
 const WAIT_SECONDS_MAX: u64 = 10;
 
-/// Sends events until [`Queue::stop`]. What is left then is kept in the data directory.
+/// Sends events until [`Queue::stop`], then saves the remaining ones in the data directory.
 pub fn run(
     queue: &Queue,
     mut waiting: Waiting,
@@ -54,7 +54,7 @@ pub fn run(
     }
 }
 
-/// False if the node stops and the event was not taken.
+/// Returns false if the node stops before the event is delivered.
 fn deliver(queue: &Queue, client: &mut Client, event: &Event, epoch: Epoch) -> bool {
     let Settings { address, format, secret, .. } = &queue.settings;
     let content_type = match format {

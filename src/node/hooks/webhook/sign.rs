@@ -1,4 +1,4 @@
-//! Signs events as the Standard Webhooks specification has it, so that receivers can use its
+//! Signs events according to the Standard Webhooks specification, so that receivers can use its
 //! libraries: `v1,` and the Base64 of HMAC-SHA256 over `id.timestamp.body`.
 
 use base64::Engine;
@@ -7,10 +7,10 @@ use hmac::{Hmac, Mac};
 use sha2::Sha256;
 use std::fmt;
 
-/// Bytes of the shortest secret.
+/// Minimum secret length in bytes.
 const SECRET_BYTES_MIN: usize = 24;
 
-/// What secrets of such webhooks begin with; the rest is Base64.
+/// The prefix of a secret; the rest is Base64.
 const PREFIX: &str = "whsec_";
 
 /// The secret that this server and the receiver share.

@@ -8,7 +8,6 @@ use std::net::{Shutdown, TcpListener};
 /// The stream of the call.
 const STREAM: u32 = 1;
 
-/// A frame.
 fn frame(kind: Kind, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     let mut out = frame::head(payload.len(), kind, flags, stream).to_vec();
     out.extend_from_slice(payload);
@@ -32,7 +31,7 @@ fn message(status: ServingStatus) -> Vec<u8> {
     [&Prefix::write(message.len())[..], &message].concat()
 }
 
-/// What a server sends that answers with a message.
+/// A complete server response with this status.
 fn answer(status: ServingStatus) -> Vec<u8> {
     [
         frame(Kind::Settings, 0, 0, &[0, 4, 0, 1, 0, 0]),
@@ -109,7 +108,7 @@ fn header_blocks_may_be_split_padded_and_refer_to_each_other() {
         frame(Kind::Continuation, frame::END_HEADERS, STREAM, end),
     ];
     assert_eq!(judged(&bytes.concat()), Outcome::Unimplemented);
-    // The trailers name an entry that the head has put into the table.
+    // The trailers refer to an HPACK entry that the headers added.
     let mut trailers = Vec::new();
     integer::write(&mut trailers, 62, 7, 0x80);
     let bytes = [

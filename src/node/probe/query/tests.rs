@@ -1,4 +1,4 @@
-//! Scripted servers, whole and byte by byte.
+//! Tests against scripted servers, with input split into chunks of various sizes.
 
 use super::*;
 use nacre_shards::health::probe::Probe;
@@ -48,7 +48,7 @@ fn accepted(number: u8) -> Vec<u8> {
     packet(number, &[0, 0, 0, 2, 0, 0, 0])
 }
 
-/// An answer with two columns and these rows.
+/// A result set with two columns and these rows.
 fn rows(rows: &[[&str; 2]]) -> Vec<u8> {
     let end = [END, 0, 0, 2, 0];
     let mut packets = vec![vec![2], b"\x03def".to_vec(), b"\x03def".to_vec(), end.to_vec()];
@@ -64,7 +64,7 @@ fn rows(rows: &[[&str; 2]]) -> Vec<u8> {
         .concat()
 }
 
-/// Plays the server's packets in order. Returns the outcome and all that the client has said.
+/// Feeds the server's packets in order. Returns the outcome and everything the client sent.
 fn play(query: &Query, parts: &[Vec<u8>], piece: usize) -> (Option<Outcome>, Vec<u8>) {
     let mut session = Session::new("127.0.0.1".parse().unwrap(), query);
     let mut out = Vec::new();
@@ -111,7 +111,7 @@ fn answers_are_judged_whole_and_in_pieces() {
         ("select 1", vec![greeting(LONG_PASSWORD, "")], Some(Outcome::Broken)),
         ("select 1", vec![packet(0, b"\x0a5.5")], Some(Outcome::Broken)),
         ("select 1", vec![packet(0, b"")], Some(Outcome::Broken)),
-        // It wants a file of this machine.
+        // A LOCAL INFILE request.
         ("select 1", answered(packet(1, b"\xfb/etc/passwd")), Some(Outcome::Broken)),
         ("select 1", begun(), None),
     ];
@@ -139,7 +139,7 @@ fn a_login_may_be_asked_for_in_another_way() {
         assert_eq!(outcome, Some(Outcome::DatabaseError), "{plugin}");
         assert!(!said.windows(6).any(|bytes| bytes == b"secret"), "{plugin}");
     }
-    // Without encryption the password itself is not sent, whoever asks.
+    // Without TLS the password is never sent.
     let greeted = greeting(ABLE, "caching_sha2_password");
     let known = [greeted.clone(), packet(2, &[1, 3]), accepted(3), accepted(1)];
     assert_eq!(play(&query("do 1"), &known, 99).0, Some(Outcome::Passed));
@@ -154,10 +154,10 @@ fn encryption_begins_before_the_login() {
     let (outcome, said) = play(&query("select 1"), std::slice::from_ref(&greeted), 10_000);
     assert_eq!(outcome, None);
     let asked = packet(1, &head(ABLE | TLS));
-    // Behind it a TLS record of a handshake, and no name.
+    // A TLS handshake record follows, and the user name is not in plaintext.
     assert!(said.starts_with(&asked) && said[asked.len()..].starts_with(&[22, 3]));
     assert!(!said.windows(3).any(|bytes| bytes == b"me\0"));
-    // What follows a greeting at once was put there by somebody else.
+    // Data directly after the greeting counts as injected.
     let injected = [greeted, accepted(3)].concat();
     assert_eq!(play(&query("select 1"), &[injected], 10_000).0, Some(Outcome::Broken));
 }
@@ -169,14 +169,14 @@ fn an_answer_without_end_is_cut_off() {
     endless.truncate(endless.len() - 9);
     let parts = [greeting(ABLE, ""), accepted(2), endless];
     assert_eq!(play(&query("select 1"), &parts, 1_024).0, Some(Outcome::Passed));
-    // Before the rows it is no answer.
+    // Reaching the limit before the first row fails the check.
     let name = packet(1, &vec![b'x'; 100_000]);
     let parts = [greeting(ABLE, ""), accepted(2), name];
     assert_eq!(play(&query("select 1"), &parts, 1_024).0, Some(Outcome::Broken));
 }
 
 proptest::proptest! {
-    /// Whatever a server sends, nothing panics and little is kept.
+    /// No server input causes a panic.
     #[test]
     fn any_bytes_are_survived(
         stage in 0..3_usize,

@@ -18,7 +18,7 @@ pub(super) struct Offer {
     pub session: Session,
     pub key: LockKey,
     pub owner: Box<str>,
-    /// Of the waiter's claim.
+    /// The version of the waiter's claim.
     pub version: u64,
     /// Ticks since the first notification.
     pub age: u64,

@@ -12,12 +12,12 @@ use std::task::{Poll, Waker};
 /// Bytes in all inboxes of a core.
 pub type Held = Rc<Cell<usize>>;
 
-/// Why a message is not taken: which limit is reached.
+/// An inbox limit is reached; the text names it.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Full(pub String);
 
-/// The messages that wait, as the reactor sees them. `None`: the task wants none. Most streams are
-/// like that and are held for long, so they keep no room for messages.
+/// The reactor's side of an inbox. `None`: the task has dropped its side. Most streams do so and
+/// are long-lived, so they keep no buffer.
 #[derive(Debug)]
 pub struct Waiting(RefCell<Option<Box<Messages>>>);
 
@@ -38,7 +38,7 @@ impl Default for Waiting {
 }
 
 impl Waiting {
-    /// Adds a message. One for a task that wants none is dropped, and those after a refusal.
+    /// Adds a message. It is dropped if the task has dropped its inbox, or after a rejection.
     pub fn put(&self, message: Vec<u8>, held: &Held) -> Result<(), Full> {
         self.change(|messages| {
             if messages.has_failed {
@@ -49,12 +49,12 @@ impl Waiting {
         .unwrap_or(Ok(()))
     }
 
-    /// The client sends no more.
+    /// Marks the end of the client's messages.
     pub fn end(&self) {
         self.change(|messages| messages.has_ended = true);
     }
 
-    /// Changes what waits, and wakes the task.
+    /// Modifies the queue and wakes the task.
     fn change<T>(&self, change: impl FnOnce(&mut Messages) -> T) -> Option<T> {
         let mut messages = self.0.borrow_mut();
         let messages_now = messages.as_mut()?;
@@ -90,7 +90,7 @@ impl Messages {
     }
 }
 
-/// The messages that wait, for the task.
+/// The task's side of the queue of client messages.
 #[derive(Debug)]
 pub struct Inbox {
     waiting: Rc<Waiting>,

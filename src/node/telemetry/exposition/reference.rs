@@ -1,7 +1,7 @@
 //! The metrics of Nacos (`ops.md` 10), which published dashboards use.
 //!
-//! Some repeat values that have another name too. What this server does not have (certain queues,
-//! locks) is 0. Metrics that would be misleading are left out: `jvm_*`, data sources, top lists.
+//! Some duplicate values that also have another name. Metrics of components that this server lacks
+//! (certain queues, locks) are 0. Misleading ones are omitted: `jvm_*`, data sources, top lists.
 
 use super::{CONNECTIONS, Labels, Page, Scrape, one_counter, one_gauge, one_timer, seconds};
 use crate::telemetry::counter::{Counter, Gauge};

@@ -123,7 +123,7 @@ fn chosen(text: &str) -> String {
     inside.map_or("", |(word, _)| word).to_owned()
 }
 
-/// The number of files in a folder whose names consist of this word and a number.
+/// The number of files in a directory whose names consist of this prefix and a number.
 fn count(folder: &str, word: &str) -> u64 {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let is_numbered = |name: &str| {

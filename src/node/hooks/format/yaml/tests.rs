@@ -1,4 +1,4 @@
-//! The verdicts on syntax are those of SnakeYAML 2.4.
+//! The expected results are those of SnakeYAML 2.4.
 
 use super::*;
 use proptest::prelude::*;

@@ -19,7 +19,7 @@ pub const NAMES: [&str; 13] = [
     "pairs",
 ];
 
-/// It does not repeat the tag, which is usually a password.
+/// The message omits the tag, which is usually an unquoted password.
 const UNKNOWN_TAG: &str = "unknown tag; quote a value that starts with !";
 const WRONG_TYPE: &str = "the value does not have the type of its tag";
 
@@ -45,7 +45,7 @@ impl Shape {
     pub const EMPTY_LIST: Self = Self::List { has_mappings: true, has_pairs: true };
 }
 
-/// What the checks need to know of a node.
+/// Summary of a node, as needed by the checks.
 #[derive(Debug, Clone, Copy)]
 pub struct Node {
     pub shape: Shape,
