@@ -70,8 +70,8 @@ struct Region {
     is_in_place: bool,
 }
 
-/// The pieces of the merged text, in order. `None` if a diff reaches its work limit,
-/// because a conflict would then hide unrelated edits.
+/// The chunks of the merged text, in order. `None` if a diff reaches its work limit, because a
+/// conflict would then hide unrelated edits.
 ///
 /// `replaced` are their versions between `base` and `theirs`. Lines that one of these changed and
 /// `theirs` restored count as changed, so that `mine` cannot undo a rollback.
@@ -116,7 +116,7 @@ pub fn pieces(base: &str, mine: &str, theirs: &str, replaced: &[String]) -> Opti
     Some(pieces)
 }
 
-/// Adds a piece, or extends the last one if it is of the same kind.
+/// Adds a chunk, or extends the last one if it is of the same kind.
 fn append(pieces: &mut Vec<Piece>, piece: Piece) {
     match (pieces.last_mut(), piece) {
         (_, Piece::Merged { text }) if text.is_empty() => {}
