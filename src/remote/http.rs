@@ -14,19 +14,18 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use ureq::unversioned::transport::DefaultConnector;
 
-/// Bytes of one answer. A larger page of configs is asked for in smaller parts.
+/// Maximum response size in bytes. A larger page of configs is requested in smaller parts.
 pub const ANSWER_BYTES_MAX: u64 = 96 * 1024 * 1024;
 
 /// The `casMd5` for creating a config. No content has it, and servers ignore it if there is none.
 pub const NO_CONTENT_MD5: &str = "00000000000000000000000000000000";
 
-/// Time to connect.
 const CONNECT_WITHIN: Duration = Duration::from_secs(3);
 
-/// Milliseconds between two logins, so that a missing right does not become a flood of them.
+/// Minimum milliseconds between logins, so that a missing permission does not cause a login flood.
 const LOGIN_EVERY_MS: u64 = 2_000;
 
-/// The [`Fault::status`] of a permanent error that no server has reported.
+/// The [`HttpError::status`] of a permanent error that no server has reported.
 const LOCAL_ERROR: u16 = 1;
 
 /// A parameter of a request.
@@ -47,10 +46,10 @@ pub enum Login {
     },
 }
 
-/// Why a request had no useful answer.
+/// A failed request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fault {
-    /// HTTP status; 0 if there was no answer.
+    /// HTTP status; 0 if there was no response.
     pub status: u16,
     /// The code in the body of a newer Nacos; 0 if there is none.
     pub code: i64,
@@ -67,17 +66,17 @@ impl Fault {
         Self { status: LOCAL_ERROR, code: 0, text: text.into() }
     }
 
-    /// The server was not reached, or is starting or too busy: the same may work later.
+    /// Whether a retry may succeed: the server was unreachable, starting or overloaded.
     pub fn may_pass(&self) -> bool {
         matches!(self.status, 0 | 429 | 502..=504)
     }
 
-    /// There is no such thing (20004, 22001, 21008 are codes of `Result`).
+    /// Whether the resource does not exist (20004, 22001 and 21008 are codes of `Result`).
     pub fn is_absent(&self) -> bool {
         self.status == 404 || matches!(self.code, 20_004 | 21_008 | 22_001)
     }
 
-    /// The server has no such path, or has turned it off.
+    /// Whether the route is unknown or disabled on the server.
     pub fn is_no_path(&self) -> bool {
         matches!(self.status, 404 | 405 | 410 | 500 | 501)
     }
@@ -87,7 +86,7 @@ impl Fault {
         self.text.ends_with(explain::TOKEN_INVALID)
     }
 
-    /// The page would be larger than [`ANSWER_BYTES_MAX`], or than the server sends.
+    /// Whether the page exceeds [`RESPONSE_BYTES_MAX`] or the server's own limit.
     pub fn is_too_large(&self) -> bool {
         self.text.contains("too large")
     }
@@ -107,13 +106,13 @@ impl fmt::Display for Fault {
 /// Limits of a client.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// Connections that stay open while they are not used.
+    /// Maximum idle connections.
     pub connections: usize,
-    /// Time for a request and its answer.
+    /// Total timeout of a request.
     pub within: Duration,
 }
 
-/// One server, by its base address.
+/// The HTTP client for one server.
 pub struct Http {
     agent: Agent,
     /// Without a slash at the end.
@@ -126,7 +125,7 @@ pub struct Http {
     /// When to log in again, so that the token does not expire; in ms since the start.
     renew_ms: AtomicU64,
     resolver: PinnedResolver,
-    /// Where to log in; the first login finds out.
+    /// The login path, determined by the first login.
     door: OnceLock<&'static str>,
 }
 
@@ -140,16 +139,17 @@ pub enum Method {
 }
 
 impl Http {
-    /// Prepares connections; none is made yet.
+    /// Creates a client without connecting.
     pub fn new(address: &str, login: Login, limits: Limits, clock: Epoch) -> Self {
         let base = base(address);
         // Without trust roots, each HTTPS request reports the unknown issuer.
         let trust = base.starts_with("https:").then(Trust::system).and_then(Result::ok);
-        // Nacos decides by the user agent whether to push datagrams to a client; not to this one.
+        // Nacos sends UDP pushes only to certain user agents; this is not one of them.
         Self::with_base(base, trust.as_ref(), "nacre-moving", login, limits, clock)
     }
 
-    /// Like [`Http::new`], for a URL that includes the context path and has no trailing slash.
+    /// Like [`HttpClient::new`], for a URL that includes the context path and has no trailing
+    /// slash.
     pub fn with_base(
         base: String,
         trust: Option<&Trust>,
@@ -184,7 +184,7 @@ impl Http {
         }
     }
 
-    /// The address that it was made for, as it is used.
+    /// The normalized base URL.
     pub fn base(&self) -> &str {
         &self.base
     }
@@ -209,10 +209,10 @@ impl Http {
         Some(self.once(Method::Get, path, pairs, &[], Some(&token)))
     }
 
-    /// Sends a request and returns the body of an answer with status 200.
+    /// Sends a request and returns the body of a 200 response.
     ///
     /// # Errors
-    /// No answer, or another status.
+    /// There is no response, or it has another status.
     pub fn text(
         &self,
         method: Method,
@@ -226,7 +226,7 @@ impl Http {
     /// Sends a POST request with a JSON body.
     ///
     /// # Errors
-    /// As [`Http::json`].
+    /// As [`HttpClient::json`].
     pub fn post_json(&self, path: &str, query: &[Pair<'_>], body: &str) -> Result<Value, Fault> {
         let text = self.authorized(&|token| {
             let mut request = self.agent.post(format!("{}{path}", self.base));
@@ -260,10 +260,10 @@ impl Http {
         }
     }
 
-    /// The JSON of an answer, without the envelope that most paths have around it.
+    /// The JSON of a response, without the envelope that most routes use.
     ///
     /// # Errors
-    /// As [`Http::text`]; the envelope has the code of an error; it is no JSON.
+    /// As [`HttpClient::text`]; also if the envelope has an error code or the body is not JSON.
     pub fn json(
         &self,
         method: Method,
@@ -301,7 +301,7 @@ impl Http {
                 let request = headers.fold(self.agent.post(&address), |r, (k, v)| r.header(k, v));
                 request.send_form(pairs.iter().copied())
             }
-            // Nacos reads no form of these.
+            // Nacos ignores form bodies for these methods.
             Method::Put | Method::Patch => {
                 let request = match method {
                     Method::Put => self.agent.put(&address),
@@ -365,7 +365,7 @@ impl Http {
     /// Logs in with the password, if there is one, from now on at `path`.
     ///
     /// # Errors
-    /// The server refuses it.
+    /// The server rejects the login.
     pub fn log_in_at(&self, path: &'static str) -> Result<(), Fault> {
         self.log_in(self.door.get_or_init(|| path))
     }
@@ -404,7 +404,7 @@ impl Http {
     }
 }
 
-/// What an answer with an error says: `Result`, the JSON of Nacos' web framework, or plain text.
+/// Parses an error response: `Result`, the JSON of Nacos' web framework, or plain text.
 fn refused(status: u16, body: &[u8], login: &Login) -> Fault {
     const SHOWN_CHARACTERS: usize = 300;
     let body = String::from_utf8_lossy(body);

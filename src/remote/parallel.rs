@@ -1,4 +1,4 @@
-//! Many requests at a time: each blocks a thread of its own.
+//! Runs blocking requests concurrently, one thread each.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
