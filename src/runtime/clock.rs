@@ -45,7 +45,7 @@ impl Epoch {
     }
 
     /// Like [`Epoch::now`], for a node that ran before.
-    #[allow(clippy::disallowed_methods)] // This file is the place.
+    #[allow(clippy::disallowed_methods)] // Only this module reads clocks.
     pub fn after(before: EarlierRuns) -> Self {
         let (start, wall_ms) = both_clocks();
         let time = Time {
@@ -96,7 +96,7 @@ impl Epoch {
     }
 }
 
-/// Keeps an [`Epoch`] in step with the machine's clock. One per process.
+/// Keeps an [`Epoch`] in sync with the system clock. One per process.
 #[derive(Debug)]
 pub struct ClockKeeper {
     epoch: Epoch,
@@ -109,7 +109,7 @@ impl ClockKeeper {
         Self { epoch, follower: ClockFollower::new(&epoch.time.unix_time) }
     }
 
-    /// Takes over the machine's clock. Calls `before` first, with the new time.
+    /// Adopts the system clock. Calls `before` first, with the new time.
     pub fn follow(&mut self, before: impl FnOnce(u64)) -> Moved {
         before(self.epoch.unix_ms().max(wall_ms()));
         let (at, wall_ms) = both_clocks();
@@ -125,7 +125,7 @@ impl ClockKeeper {
 
 /// Reads both clocks at the same moment. Retries if the thread lost its CPU between the two reads:
 /// the difference would stay in every time that is derived from them.
-#[allow(clippy::disallowed_methods)] // This file is the place.
+#[allow(clippy::disallowed_methods)] // Only this module reads clocks.
 fn both_clocks() -> (Instant, u64) {
     loop {
         let both = (Instant::now(), wall_ms());
@@ -136,7 +136,7 @@ fn both_clocks() -> (Instant, u64) {
 }
 
 /// The machine's clock, Unix ms. For tools that have no core.
-#[allow(clippy::disallowed_methods)] // This file is the place.
+#[allow(clippy::disallowed_methods)] // Only this module reads clocks.
 pub fn wall_ms() -> u64 {
     let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
     wall.as_millis() as u64
@@ -154,7 +154,7 @@ pub struct Clock {
 pub struct Tick {
     pub now: Now,
     /// Milliseconds since the previous turn if they exceed [`STALL_MS`], else 0. Of a sleep, only
-    /// the time beyond its planned end counts ([`Clock::rested`]).
+    /// the time beyond its planned end counts ([`Clock::after_sleep`]).
     pub stall_ms: u64,
 }
 

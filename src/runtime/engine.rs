@@ -3,8 +3,8 @@
 //! know what the bytes mean.
 //!
 //! There are two implementations with the same interface: `uring` where the host allows io_uring,
-//! `epoll` everywhere else. They share the modules beside them: the table of slots, send buffers,
-//! limits and counters.
+//! `epoll` everywhere else. They share the sibling modules: the slot table, send buffers, limits
+//! and counters.
 //!
 //! Invariants:
 //! * an idle connection has a small table entry and no other user memory: no buffer, no task;
@@ -13,7 +13,7 @@
 //!
 //! It does not read a clock (time is an argument) and starts no thread. It blocks only in
 //! [`Engine::wait`], which is where a core sleeps.
-#![allow(unsafe_code)] // The folder for unsafe code; each block says why it is sound.
+#![allow(unsafe_code)] // Unsafe code is allowed in this module; each block explains why it is sound.
 
 mod counters;
 mod epoll;
@@ -107,7 +107,7 @@ pub trait Handler {
 pub struct Progress {
     /// Events handled.
     pub events: usize,
-    /// More events wait than were handled. So a client that seems silent may have sent something.
+    /// More events are pending, so a client that seems idle may have sent something.
     pub more: bool,
     /// The descriptor given to [`Engine::watch_tasks`] is readable.
     pub tasks: bool,
@@ -220,7 +220,7 @@ impl Engine {
     /// once if a turn would find something to do.
     ///
     /// A core that receives messages from other cores must first mark itself as asleep and then
-    /// check its lanes, before it calls this. Otherwise a wake-up is lost.
+    /// check its queue, before it calls this. Otherwise a wake-up is lost.
     pub fn wait(&mut self, now_ms: u64, patience: Option<Duration>) {
         either!(self, engine => engine.wait(now_ms, patience));
     }

@@ -160,7 +160,7 @@ impl Local {
         self.timers.fire();
     }
 
-    /// The same in simulated time.
+    /// Like `park`, in simulated time.
     #[cfg(any(test, feature = "simulation"))]
     fn rest_simulated(&self) {
         simulated::pass_round();
@@ -223,7 +223,7 @@ pub fn poll_events() {
     current().poll_events(Some(Duration::ZERO));
 }
 
-/// The current time, for timers and limits of pace; it never becomes part of an answer.
+/// The current time, for timers and rate limits. It is never sent to clients.
 #[allow(clippy::disallowed_methods)]
 pub fn now() -> Instant {
     #[cfg(any(test, feature = "simulation"))]

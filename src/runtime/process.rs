@@ -1,4 +1,4 @@
-//! The process: signals, the order to stop, threads of its cores, memory given back, exit codes.
+//! Process-level facilities: signals, shutdown, core threads, memory release and exit codes.
 
 #![allow(unsafe_code)]
 

@@ -2,7 +2,8 @@
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// The sender's count of a lane. The receiver counts what it has taken in an atomic; both wrap.
+/// The sender's message count of a channel. The receiver counts consumed messages in an atomic;
+/// both wrap.
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct Lane {
     sent: u32,

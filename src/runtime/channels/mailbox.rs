@@ -1,4 +1,4 @@
-//! One core's end of the mesh: its queue, and its lanes to every other core.
+//! One core's end of the mesh: its queue, and its channels to every other core.
 
 use super::lane::{self, Lane};
 use super::wake::CoreWaker;
@@ -7,7 +7,7 @@ use nacre_proto::node::Core;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 
-/// How many messages each lane holds.
+/// The capacity of each channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LaneSizes {
     pub requests_max: usize,
@@ -17,15 +17,15 @@ pub struct LaneSizes {
 /// A message from another core.
 #[derive(Debug, PartialEq, Eq)]
 pub enum MeshMessage<A, T> {
-    /// A request. The sender limits its number; once in the lane it is never lost.
+    /// A request. The sender limits their number; once queued it is never lost.
     CoreRequest(A),
-    /// An answer or a change. Must arrive: its place was reserved.
+    /// A reply or a change. Always delivered, because its capacity was reserved.
     CoreReply(T),
 }
 
-/// What the other cores see of a core.
+/// The part of a core that other cores access.
 struct Inbox<A, T> {
-    /// The messages of all senders. Bounded by their lanes, and allocated as they arrive.
+    /// The messages of all senders. Bounded by their channels, and allocated as they arrive.
     queue: SegQueue<(Core, MeshMessage<A, T>)>,
     /// By sender.
     taken: Box<[Taken]>,
@@ -39,7 +39,7 @@ struct Taken {
     replies: AtomicU32,
 }
 
-/// The lanes from this core to one other.
+/// The channels from this core to one other.
 #[derive(Clone, Default)]
 struct Peer {
     requests: Lane,
@@ -60,7 +60,7 @@ pub struct Port<A, T> {
     peers: Vec<Peer>,
     /// Cores that were sent messages since they were last woken.
     written: Vec<Core>,
-    /// Cores whose reply lane was not reported as empty since its last message.
+    /// Cores whose reply channel was not reported as empty since its last message.
     unsettled: Vec<Core>,
 }
 
@@ -102,8 +102,8 @@ impl<A, T> Port<A, T> {
         &self.inbox().core_waker
     }
 
-    /// Sends a request; returns it if the lane is full. Panics if `to` is this core or does not
-    /// exist, because such a message would never be answered.
+    /// Sends a request; returns it if the channel is full. Panics if `to` is this core or does not
+    /// exist, because such a message would never get a reply.
     ///
     /// [`Self::wake_written`] wakes the other core, once for all messages sent before it.
     pub fn send_request(&mut self, to: Core, core_request: A) -> Result<(), A> {
@@ -188,7 +188,7 @@ impl<A, T> Port<A, T> {
         &self.inboxes[usize::from(self.core.0)]
     }
 
-    /// Both ends' counts of the lanes to a core.
+    /// Both ends' counts of the channels to a core.
     fn peer(&mut self, to: Core) -> (&mut Peer, &Taken) {
         assert_ne!(to, self.core, "a core does not write to itself");
         let to = usize::from(to.0);

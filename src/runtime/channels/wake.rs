@@ -1,4 +1,4 @@
-//! Waking a sleeping core: a flag that says it sleeps, and an eventfd.
+//! Wakes a sleeping core, using a sleep flag and an eventfd.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -18,8 +18,8 @@ impl CoreWaker {
         Self { asleep: AtomicBool::new(false), fd: File::from(fd) }
     }
 
-    /// Marks this core as about to sleep. It must check its lanes after this and before it sleeps;
-    /// a message sent later wakes it.
+    /// Marks this core as about to sleep. It must check its queue after this and before it sleeps;
+    /// a later message wakes it.
     pub fn announce_sleep(&self) {
         self.asleep.store(true, Ordering::Relaxed);
         fence(Ordering::SeqCst);
@@ -37,9 +37,9 @@ impl CoreWaker {
         (&self.fd).read(&mut [0; 8]).is_ok()
     }
 
-    /// Lets a task wait for other threads. `is_idle` looks for what they have sent, after the
-    /// announcement; `woken` ends when the eventfd is readable. False if it fails: the executor is
-    /// shutting down.
+    /// Lets a task wait for other threads. `is_idle` checks for their messages after the sleep flag
+    /// is set; `woken` completes when the eventfd is readable. Returns false if that fails because
+    /// the executor is shutting down.
     pub async fn rest<E>(
         &self,
         is_idle: impl FnOnce() -> bool,

@@ -1,34 +1,34 @@
-//! The time after a start within which clients register again.
+//! The grace period after startup in which clients re-register.
 
 use super::Epoch;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Shared by all cores. Until it is over, an instance that is missing may just not be back yet, so
-/// nobody is told that it has gone.
+/// Shared by all cores. During this period a missing instance may just not have re-registered yet,
+/// so its removal is not announced.
 #[derive(Debug, Clone)]
 pub struct Redo {
     epoch: Epoch,
     lasts: Duration,
-    /// When the node came up, running time, µs. A log may take longer to replay than clients need.
+    /// When the node started serving, in µs since process start. Log replay may take longer than
+    /// the period itself.
     began_us: Arc<AtomicU64>,
 }
 
 const NOT_YET: u64 = u64::MAX;
 
 impl Redo {
-    /// It has not begun.
+    /// A period that has not started yet.
     pub fn new(epoch: Epoch, lasts: Duration) -> Self {
         Self { epoch, lasts, began_us: Arc::new(AtomicU64::new(NOT_YET)) }
     }
 
-    /// The node takes clients from now on.
+    /// Starts the period, when the node begins to accept clients.
     pub fn begin(&self) {
         self.began_us.store(self.epoch.elapsed_us(), Ordering::Relaxed);
     }
 
-    /// How much of it is left.
     pub fn left(&self) -> Duration {
         match self.began_us.load(Ordering::Relaxed) {
             NOT_YET => self.lasts,

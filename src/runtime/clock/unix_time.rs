@@ -3,10 +3,11 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A larger forward step is doubted: a day, which is more than a wrong time zone causes.
+/// A larger forward step is unconfirmed at first: a day, which is more than a wrong time zone
+/// causes.
 pub const CLOCK_JUMP_MS: u64 = 86_400_000;
 
-/// How long a large forward step is doubted, and a backward step reported.
+/// How long a large forward step stays unconfirmed, and a backward step is reported.
 pub const CLOCK_JUMP_CONFIRM_MS: u64 = 3_600_000;
 
 /// Smaller backward steps are ignored. Must exceed the time between reading the clocks and showing

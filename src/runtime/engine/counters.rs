@@ -9,7 +9,7 @@ pub struct Counters {
     pub turned_away: u64,
     /// Accepts that failed (too many open files, no memory, or the peer gave up).
     pub accept_errors: u64,
-    /// Connections ended, each once; the sum over [`CloseWhy`](crate::engine::CloseWhy).
+    /// Connections ended, each once; the sum over [`CloseCause`](crate::engine::CloseCause).
     pub closed: u64,
     /// Of these, closed because too many bytes waited for the client.
     pub closed_backlog_full: u64,

@@ -65,8 +65,8 @@ pub(super) struct Engine {
     is_sent_awaited: bool,
     /// No connection is accepted before this time.
     accept_retry_ms: u64,
-    /// A spare descriptor. It is closed to make room for refusing a connection when no descriptor
-    /// is left.
+    /// A reserve descriptor, closed to accept and reject a connection when no other descriptor is
+    /// left.
     spare: Option<OwnedFd>,
     received: Box<[u8]>,
 }
@@ -211,7 +211,7 @@ impl Engine {
         }
     }
 
-    /// Carries out what was requested since the last flush.
+    /// Executes the operations requested since the last flush.
     fn flush(&mut self) {
         self.sends.expire_lingering();
         self.resume_accepting();

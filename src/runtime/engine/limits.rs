@@ -60,15 +60,14 @@ pub const KERNEL_UNSENT_BYTES_MAX: i32 = 64 * 1_024;
 /// Bytes of empty send buffers kept for reuse per core; more is returned to the allocator.
 pub const SPARE_BYTES_MAX: usize = 512 * 1_024;
 
-/// A buffer that grew beyond this many bytes is freed, not kept. The answers of a turn to one busy
+/// A buffer that grew beyond this many bytes is freed, not kept. One turn's responses to a busy
 /// connection fit: a handful of lists of ten instances is 20 KiB.
 pub const SPARE_BUFFER_BYTES_MAX: usize = 64 * 1_024;
 
-/// First capacity of a send buffer, in bytes: most answers of a turn fit without growing.
+/// Initial capacity of a send buffer, in bytes: most responses of a turn fit without growing.
 pub const SEND_BUFFER_BYTES: usize = 512;
 
-/// A graceful close is given up after this many milliseconds: time for the client to read the last
-/// answer.
+/// Timeout of a graceful close in milliseconds: time for the client to read the last response.
 pub const LINGER_MS: u64 = 2_000;
 
 /// Milliseconds until the next accept after one failed for lack of memory or descriptors.

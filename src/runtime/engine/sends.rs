@@ -1,5 +1,5 @@
-//! What a handler can do with its sockets: write, close, acknowledge at once. No call here makes a
-//! system call; the engine carries them out at its next flush.
+//! The socket operations of a handler: write, close and quick ACK. None makes a system call; the
+//! engine executes them at its next flush.
 
 use super::Handler;
 use super::counters::Counters;
@@ -14,7 +14,7 @@ use std::time::Duration;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Closing {
     /// Sends what is queued, then FIN, then awaits the peer's FIN, so that a reset does not destroy
-    /// the last answer. All within [`LINGER_MS`].
+    /// the last response. All within [`LINGER_MS`].
     AfterQueued,
     /// At once. Queued bytes are dropped. Sends a reset if the peer was not reading.
     AtOnce,
@@ -59,7 +59,7 @@ impl Sends {
     ///
     /// Returns the bytes that the kernel has not taken yet, including these; `None` if the
     /// connection has ended (its `closed` was or will be called). If more than `backlog_bytes_max`
-    /// wait, the connection ends with [`CloseWhy::BacklogFull`].
+    /// wait, the connection ends with [`CloseCause::BacklogFull`].
     pub fn send(&mut self, socket: Socket, bytes: &[u8]) -> Option<usize> {
         self.send_with(socket, |out| out.extend_from_slice(bytes))
     }
@@ -98,8 +98,8 @@ impl Sends {
     }
 
     /// Ends a connection. [`Handler::closed`](crate::engine::Handler::closed) follows, with
-    /// [`CloseWhy::Requested`]; nothing more is received or sent for it. No effect if it has ended
-    /// already.
+    /// [`CloseCause::Requested`]; nothing more is received or sent for it. No effect if it has
+    /// ended already.
     pub fn close(&mut self, socket: Socket, closing: Closing) {
         let leave = match closing {
             Closing::AfterQueued => Leave::Politely,

@@ -44,7 +44,7 @@ pub(super) enum State {
     /// Ended for the handler. Queued bytes are still sent, then FIN, then the peer's FIN is
     /// awaited.
     Draining,
-    /// The same after the peer's FIN: closed as soon as the queued bytes are sent.
+    /// Draining after the peer's FIN: closed as soon as the queued bytes are sent.
     DrainingLast,
     /// A descriptor for sending FIN is being created.
     Finishing,

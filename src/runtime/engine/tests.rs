@@ -44,7 +44,7 @@ pub(super) struct Seen {
 
 type Answer = Box<dyn FnMut(&mut Sends, Socket, &[u8])>;
 
-/// Records all events, and replies with `answer`.
+/// Records all events, and replies with `responder`.
 #[derive(Default)]
 pub(super) struct Record {
     pub seen: HashMap<Socket, Seen>,

@@ -9,7 +9,8 @@ use std::future::Future;
 use std::io;
 use std::time::{Duration, Instant};
 
-/// What a round of tasks takes. Code that waits for a time without a timer ends, too.
+/// The duration of one round of tasks, so that code that polls the clock without a timer also
+/// terminates.
 const ROUND: Duration = Duration::from_micros(1);
 
 /// Maximum duration of a job for the disk, ms.

@@ -31,7 +31,7 @@ fn tasks_run_in_turn_and_none_is_starved() {
     assert_eq!(order.unwrap(), [0, 1, 2, 0, 1, 2, 0, 1, 2]);
 }
 
-/// Before a core's event loop sleeps, it asks whether somebody else is ready.
+/// Before a core's event loop sleeps, it checks whether any other task is ready.
 #[test]
 fn whoever_sleeps_for_all_sees_that_the_root_is_ready() {
     let seen = run(async {

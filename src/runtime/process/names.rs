@@ -1,4 +1,4 @@
-//! How a static binary finds hosts by name.
+//! Name service configuration for a static binary.
 
 #[cfg(target_env = "gnu")]
 use std::ffi::{c_char, c_int};
@@ -14,13 +14,13 @@ pub fn use_built_in() {
     }
     let databases = [(c"hosts", c"files dns"), (c"passwd", c"files"), (c"services", c"files")];
     for (database, services) in databases {
-        // SAFETY: both are texts with an end; glibc copies what it keeps. Nothing has looked up a
-        // name yet, since this is called first of all.
+        // SAFETY: both are NUL-terminated strings, and glibc copies what it keeps. This runs before
+        // any name lookup.
         unsafe { __nss_configure_lookup(database.as_ptr(), services.as_ptr()) };
     }
 }
 
-/// musl has nothing else.
+/// musl has only built-in lookups.
 #[cfg(not(target_env = "gnu"))]
 pub fn use_built_in() {}
 

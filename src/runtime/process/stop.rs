@@ -1,4 +1,4 @@
-//! Tells every core to stop, and tells the main thread that a core has ended.
+//! Signals shutdown to every core, and notifies the main thread when a core has ended.
 //!
 //! One of the few things that cores share: a flag that is written at most twice in the life of a
 //! process.

@@ -116,7 +116,7 @@ fn sleep(core_waker: &CoreWaker) -> bool {
     poll(&mut waits, Some(&patience)) == Ok(1) && core_waker.clear()
 }
 
-/// Two cores exchange a number and sleep whenever their lanes are empty. A lost wake-up shows as a
+/// Two cores exchange a number and sleep whenever their queues are empty. A lost wake-up shows as a
 /// core that sleeps although a message waits.
 #[test]
 fn no_wake_up_is_lost() {
