@@ -17,7 +17,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-/// Who must log in, and how tokens are signed.
+/// Which APIs require authentication, and how tokens are signed.
 #[derive(Debug, Clone, Default)]
 pub struct AuthSettings {
     pub clients: bool,
@@ -30,9 +30,9 @@ pub struct AuthSettings {
     pub unbound_tokens: UnboundTokens,
     /// The LDAP directory with further users.
     pub directory: Option<LdapConfig>,
-    /// The identity provider that knows the users.
+    /// The OIDC identity provider.
     pub oidc: Option<Rules>,
-    /// The policy service that must agree as well.
+    /// The external authorization service.
     pub ext_authz: Option<Arc<ext_authz::Rules>>,
     pub signer: Option<Signer>,
     /// The signing key is read from the properties file, because no source with a higher precedence
@@ -125,7 +125,7 @@ fn switch(reader: &mut Reader<'_>, key: &Key) -> Option<bool> {
     reader.given(key).and_then(|(value, _)| keys::flag(&value))
 }
 
-/// Who knows users besides this server.
+/// The external authentication provider.
 #[derive(PartialEq, Eq)]
 enum Kind {
     Nobody,
@@ -147,8 +147,8 @@ fn kind(reader: &mut Reader<'_>) -> Kind {
     }
 }
 
-/// The certificate authorities for a server over TLS: those in the file that `key` names, or the
-/// machine's. If there are none, the start fails.
+/// The CAs for a TLS server: those in the file that `key` names, or the system trust store. Startup
+/// fails if there are none.
 pub(super) fn trust(reader: &mut Reader<'_>, key: &Key) -> Option<Trust> {
     let (file, origin) = reader.text(key);
     let trust = match file.as_str() {

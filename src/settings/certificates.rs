@@ -1,5 +1,4 @@
-//! The files with certificates and keys of a port: read at the start, and again when they have
-//! changed.
+//! The certificate and key files of a port: loaded at startup, and reloaded when they change.
 
 use crate::settings::text;
 use crate::settings::text::read_bounded;
@@ -12,13 +11,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Interval of looking whether the files have changed.
+/// Interval of checking the files for changes.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 
-/// How a DER file begins, which is no text.
+/// The first byte of a DER file.
 const DER: u8 = 0x30;
 
-/// A text that is never shown.
+/// A string that `Debug` redacts.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Hidden(pub String);
 
@@ -28,15 +27,15 @@ impl fmt::Debug for Hidden {
     }
 }
 
-/// Where a port's certificates are, and what it wants of clients.
+/// A port's certificate files and client authentication settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Certificates {
-    /// The protocol inside, for ALPN.
+    /// The application protocol, for ALPN.
     pub carries: &'static str,
     pub own: Own,
     pub clients: Wanted,
     pub trusted: Option<Trusted>,
-    /// Names with commas between, as Java has them; empty: all that are safe.
+    /// Comma-separated Java names; empty: all secure ones.
     pub versions: String,
     pub ciphers: String,
     /// Clients without TLS are served as well.
@@ -50,20 +49,20 @@ pub enum Own {
     Store { path: PathBuf, password: Hidden, name: String },
 }
 
-/// The authorities of clients' certificates.
+/// The CAs that verify client certificates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Trusted {
     File(PathBuf),
     Store { path: PathBuf, password: Hidden },
 }
 
-/// Whether clients show certificates.
+/// Whether clients must present a certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wanted {
     None,
     Welcome,
     Needed,
-    /// Needed, but anybody's will do.
+    /// Required, but the issuer is not verified.
     Any,
 }
 
@@ -136,7 +135,7 @@ impl Certificates {
         }
     }
 
-    /// Follows changes of the files as long as the node runs.
+    /// Reloads the files when they change, as long as the node runs.
     pub async fn follow(self, port: Arc<Port>) {
         let name = port.handshakes.port;
         let mut used = self.read().ok();
@@ -168,7 +167,7 @@ impl Certificates {
                 Some((last, times)) if *last == why => times + 1,
                 _ => 1,
             };
-            // The first time the files may be half changed.
+            // On the first failure, the files may be only partly updated.
             if times == 2 {
                 tracing::warn!(
                     target: "nacre::boot::certificates",
@@ -186,12 +185,12 @@ fn of<E: std::fmt::Display>(path: &Path) -> impl Fn(E) -> String {
     move |why| format!("{}: {why}", path.display())
 }
 
-/// A text file as UTF-8, however it was saved; another one as it is.
+/// Reads a file: text is converted to UTF-8, binary content is unchanged.
 fn read(path: &Path) -> Result<Vec<u8>, String> {
     let bytes = read_bounded(path).map_err(|error| of(path)(error.to_string()))?;
     match bytes.first() {
         Some(&DER) => Ok(bytes),
-        // Stores of Java are refused by name later.
+        // Java key stores are rejected later, with a specific error.
         _ => Ok(text::decode(&bytes).map_or(bytes, |read| read.text.into_bytes())),
     }
 }

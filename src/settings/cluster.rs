@@ -20,7 +20,7 @@ const LIST_FILE: &str = "cluster.conf";
 /// Length at which an invalid list is truncated in messages.
 const LIST_CHARS_SHOWN: usize = 200;
 
-/// The settings of a node that has others beside it.
+/// The settings of a cluster member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterSettings {
     /// This node's address, as it is in the list.
@@ -30,11 +30,11 @@ pub struct ClusterSettings {
     /// Addresses of the port for other nodes.
     pub listen: Vec<SocketAddr>,
     pub secret: Secret,
-    /// Its file, if it is in one; read again while the node runs.
+    /// The secret's file, if any; reloaded at run time.
     pub secret_file: Option<PathBuf>,
     /// How long the instances of an unreachable member are retained.
     pub unreachable_retention_ms: u64,
-    /// Send clients to nodes that have fewer.
+    /// Redirect clients to nodes with fewer connections.
     pub balances: bool,
     pub bootstrap: Policy,
     pub timing: Timing,
@@ -56,7 +56,7 @@ impl AddressServer {
     }
 }
 
-/// The address server, if one is to be asked.
+/// The address server, if one is configured.
 pub(super) fn address_server(
     reader: &mut Reader<'_>,
     settings: &Settings,
@@ -262,7 +262,7 @@ fn secret_file(reader: &mut Reader<'_>) -> Option<PathBuf> {
     Some(path).filter(|path| !path.is_empty()).map(PathBuf::from)
 }
 
-/// `None` if there is none; `Err` if it was refused.
+/// `None` if no secret is set; `Err` if it is invalid.
 fn secret(reader: &mut Reader<'_>) -> Option<Result<Secret, ()>> {
     let (text, key, shown, origin) = match reader.given(&keys::CLUSTER_SECRET_FILE) {
         Some((path, origin)) if !path.is_empty() => match read_secret(Path::new(&path)) {

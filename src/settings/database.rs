@@ -1,4 +1,4 @@
-//! The external database, by Nacos' keys (`ops.md` 5).
+//! Settings of the external database, with Nacos' keys (`ops.md` 5).
 
 use super::Reader;
 use crate::settings::keys::{self, Key};
@@ -14,7 +14,7 @@ pub struct DatabaseSettings {
     pub targets: Vec<Target>,
     /// Configs of the default namespace are kept under both of its names, `''` and `public`.
     pub both_names: bool,
-    /// How long a start waits for a server that does not answer.
+    /// How long startup waits for an unreachable server.
     pub patience: Duration,
     /// Old history is deleted. Only an explicit retention allows that, because other servers on the
     /// same tables may keep it longer.
@@ -31,7 +31,7 @@ const SERVERS: [[&Key; 3]; 4] = [
     [&keys::DB_URL_3, &keys::DB_USER_3, &keys::DB_PASSWORD_3],
 ];
 
-/// `None`: everything is kept here.
+/// `None`: the embedded store is used.
 pub(super) fn read(reader: &mut Reader<'_>, reads_configs: bool) -> Option<DatabaseSettings> {
     let (platform, origin) = platform(reader)?;
     let mut targets = Vec::new();

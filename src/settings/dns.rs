@@ -103,7 +103,7 @@ fn zone(reader: &mut Reader<'_>) -> Option<Zone> {
     Some(zone?.with_defaults(&reader.text(&keys::DNS_GROUP).0, &namespace))
 }
 
-/// The parts of a list; a wrong one is refused.
+/// Parses a list setting, and reports the first invalid entry.
 fn list<T>(reader: &mut Reader<'_>, key: &Key, read: impl Fn(&str) -> Option<T>) -> Vec<T> {
     let (value, origin) = reader.text(key);
     let parts = list::words(&value);
@@ -117,8 +117,8 @@ fn list<T>(reader: &mut Reader<'_>, key: &Key, read: impl Fn(&str) -> Option<T>)
     }
 }
 
-/// DNS has no logins. So where clients must log in, or a policy service decides, it serves what is
-/// listed and nothing else.
+/// DNS has no authentication, so with client authentication or a policy service it serves only the
+/// listed namespaces.
 fn namespaces(reader: &mut Reader<'_>, settings: &Settings, as_nacos: bool) -> Option<Vec<String>> {
     let fits = |name: &str| name.len() <= LABEL_BYTES_MAX;
     let mut listed =

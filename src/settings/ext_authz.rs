@@ -33,8 +33,8 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<Rules> {
     })
 }
 
-/// The start is refused if one of address and namespaces is missing: whoever gives the other relies
-/// on decisions that nobody would make.
+/// Startup fails if only one of address and namespaces is set, because the operator would rely on
+/// checks that never run.
 fn namespaces(reader: &mut Reader<'_>, is_nowhere: bool) -> Vec<String> {
     let key = &keys::EXT_AUTHZ_NAMESPACES;
     let (text, origin) = reader.text(key);

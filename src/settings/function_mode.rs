@@ -1,4 +1,4 @@
-//! `nacos.functionMode`, and the integrations that a disabled module takes with it.
+//! `nacos.functionMode`, and the integrations that depend on each module.
 
 use super::Reader;
 use super::keys::{self, Key};

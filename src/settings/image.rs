@@ -1,8 +1,8 @@
-//! The container image takes the place of Nacos' own: its directories are laid out the same, and
-//! the variables that its start script reads count as well.
+//! The container image is a drop-in replacement for Nacos': it has the same directory layout and
+//! honours the variables of its start script.
 //!
-//! Most of them are names of keys ([`crate::settings::keys`]). `MODE` is too general a name
-//! to count on every machine, so it counts where [`HOME`] is set, as the image does.
+//! Most of them are aliases of keys ([`crate::settings::keys`]). `MODE` is too generic a name, so
+//! it applies only where [`HOME`] is set, as in the image.
 
 use crate::settings::keys;
 use std::path::PathBuf;
@@ -19,7 +19,8 @@ pub fn conf(environment: &[(String, String)]) -> Option<PathBuf> {
     Some(PathBuf::from(home).join("conf"))
 }
 
-/// The value of `nacos.standalone` for a mode. Any other word is refused as a value of that key.
+/// The value of `nacos.standalone` for a mode. Any other word is passed on, and rejected as a value
+/// of that key.
 pub fn standalone(mode: &str) -> &str {
     match mode.trim() {
         "standalone" => "true",

@@ -642,14 +642,14 @@ keys! {
         "URL of that MCP registry.";
 }
 
-/// The meaning of a name.
+/// The result of looking up a key name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Known {
     /// It has an effect. `rank` is 0 for the key's own name; a lower rank wins.
     Used { key: &'static Key, rank: isize },
     /// A key of Nacos that has no effect here, with the type of its value if that is checked.
     Tolerated(Option<Shape>),
-    /// It enables a feature that is not built, if its value is `true` or any text.
+    /// It enables an unsupported feature, if its value is `true` or any text.
     Lacking(&'static str, Shape),
     /// An unknown name.
     Unknown,

@@ -7,7 +7,7 @@ use nacre_shards::key::DEFAULT_GROUP;
 use nacre_shards::naming::labels::LABEL_BYTES_MAX;
 use std::path::Path;
 
-/// `None` if nothing comes from there or goes there.
+/// `None` if no import, export or resource sync is enabled.
 pub(super) fn read(
     reader: &mut Reader<'_>,
     sources: &Sources,
@@ -61,7 +61,7 @@ fn export(reader: &mut Reader<'_>) -> Option<Export> {
     Some(Export { namespaces, owner })
 }
 
-/// Namespaces that have to be named; `None` if none are.
+/// An explicit namespace list without wildcards; `None` if unset.
 fn named(reader: &mut Reader<'_>, key: &Key) -> Option<Namespaces> {
     reader.given(key).filter(|(value, _)| !value.is_empty())?;
     let only = |all: Namespaces| match all.has_others() {

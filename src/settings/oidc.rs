@@ -8,10 +8,11 @@ use nacre_auth::password::Password;
 use nacre_proto::list;
 use nacre_transport::outbound::Endpoint;
 
-/// The end of the path that browsers come back to.
+/// The path suffix of the redirect URI.
 const CALLBACK: &str = "/v1/auth/oidc/callback";
 
-/// What tokens may be signed with. Whoever can verify the others could also sign.
+/// The allowed signature algorithms. Symmetric ones are excluded, because any verifier could also
+/// sign.
 const ALGORITHMS: [(&str, Algorithm); 9] = [
     ("RS256", Algorithm::RS256),
     ("RS384", Algorithm::RS384),
@@ -66,7 +67,7 @@ fn listed(text: &str) -> Vec<String> {
     list::entries(text).map(str::to_owned).collect()
 }
 
-/// A whole address that also passes `is_good`.
+/// An absolute HTTP URL that also passes `is_good`.
 fn address(
     reader: &mut Reader<'_>,
     key: &Key,
@@ -98,7 +99,7 @@ fn algorithms(reader: &mut Reader<'_>) -> Vec<Algorithm> {
     }
 }
 
-/// What the operator should know about these settings.
+/// Warnings about insecure or incomplete OIDC settings.
 pub(super) fn warnings(settings: &Settings) -> Vec<String> {
     let Some(rules) = &settings.auth.oidc else { return Vec::new() };
     let mut warnings = Vec::new();

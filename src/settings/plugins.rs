@@ -1,4 +1,4 @@
-//! Reads what Nacos' plugins are set with (`wire/plugins.md` 3, 7, 8).
+//! Reads the settings of Nacos' plugins (`wire/plugins.md` 3, 7, 8).
 
 use super::{Module, Reader, Settings};
 use crate::settings::keys;
@@ -11,13 +11,13 @@ use std::path::{Path, PathBuf};
 /// The values of Nacos' `ConfigType`.
 const TYPES: [&str; 8] = ["properties", "xml", "json", "text", "html", "yaml", "toml", "unset"];
 
-/// Endings of files that people write for some of them.
+/// File extensions that are accepted as aliases of types.
 const ENDINGS: [(&str, &str); 3] = [("yml", "yaml"), ("txt", "text"), ("htm", "html")];
 
-/// The one control plugin that there is.
+/// The only supported control plugin.
 const BUILT_IN: &str = "nacos";
 
-/// A warning about a control plugin that is not here: as in Nacos, it limits nothing.
+/// The warning about an unknown control plugin, which limits nothing, as in Nacos.
 pub(super) fn unknown_control(reader: &mut Reader<'_>) -> Option<String> {
     let (name, _) = reader.given(&keys::CONTROL)?;
     let is_known = name.is_empty() || name.eq_ignore_ascii_case(BUILT_IN);
@@ -58,7 +58,7 @@ fn webhook(reader: &mut Reader<'_>) -> Option<Webhook> {
     if !reader.flag(&keys::WEBHOOK) {
         return None;
     }
-    // The address may have a token, so it is not repeated.
+    // The URL may contain a token, so errors omit it.
     let (url, origin) = reader.text(&keys::WEBHOOK_URL);
     let trust = || super::auth::trust(reader, &keys::WEBHOOK_AUTHORITIES);
     let address = match Address::parse(url.trim(), trust) {

@@ -116,7 +116,7 @@ pub struct Layers {
     /// For placeholders: all names as written, known or not.
     names: HashMap<String, (u8, String)>,
     unknown: BTreeMap<String, Given>,
-    /// Keys of features that are not built. They matter only if their value enables the feature.
+    /// Keys of unsupported features. They matter only if their value enables the feature.
     lacking: BTreeMap<&'static str, (Shape, Given)>,
     /// Keys without an effect yet, whose values will be invalid once they have one.
     pub doubtful: BTreeSet<String>,
@@ -288,7 +288,7 @@ impl Layers {
         odd.map(|(name, _)| *name).collect()
     }
 
-    /// Keys that enable a feature which is not built.
+    /// Keys that enable an unsupported feature.
     pub fn lacking(&self) -> Vec<&'static str> {
         let is_asked_for = |(shape, given): &(Shape, Given)| {
             let value = self.resolve(&given.raw).unwrap_or_default();

@@ -1,4 +1,5 @@
-//! TLS of the ports for clients: gRPC by Nacos' keys (`grpc-protocol.md` 10), HTTP by Spring's.
+//! TLS settings of the client ports: Nacos' keys for gRPC (`grpc-protocol.md` 10), Spring's for
+//! HTTP.
 
 use super::Reader;
 use crate::settings::certificates::{Certificates, Hidden, Own, Trusted, Wanted};
@@ -6,7 +7,7 @@ use crate::settings::keys::{self, Key};
 use crate::settings::source::NOT_SHOWN;
 use std::path::PathBuf;
 
-/// `None`: the port speaks in the clear.
+/// `None`: the port uses plaintext.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TlsSettings {
     pub grpc: Option<Certificates>,
@@ -14,7 +15,8 @@ pub struct TlsSettings {
     pub http: Option<Certificates>,
 }
 
-/// Reads the settings, and tries the files: a node without its certificate does not start.
+/// Reads the settings and validates the files, so that a node does not start without its
+/// certificate.
 pub(super) fn read(reader: &mut Reader<'_>) -> TlsSettings {
     TlsSettings { grpc: grpc(reader), http: http(reader) }
 }
@@ -108,8 +110,8 @@ fn http(reader: &mut Reader<'_>) -> Option<Certificates> {
     tried(reader, key, &keys::HTTPS_CLIENTS, certificates)
 }
 
-/// Refuses files that cannot be used. `key` names the certificate, `clients` asks for those of
-/// clients.
+/// Rejects unusable files. `key` is the certificate's setting, and `clients` the one that enables
+/// mTLS.
 fn tried(
     reader: &mut Reader<'_>,
     key: &Key,

@@ -1,20 +1,19 @@
-//! Refuses settings of features that are not built, where ignoring them could make data seem lost
-//! or leave the server unprotected.
+//! Rejects settings of unsupported features, where ignoring them could make data seem lost or leave
+//! the server unprotected.
 
 use super::{Reader, bad_file};
 use crate::settings::keys::{self, Key};
 use crate::settings::source::{NOT_SHOWN, Origin, Refusal};
 use std::path::Path;
 
-/// Refuses such settings.
 pub(super) fn what_is_not_built(reader: &mut Reader<'_>) {
     modules(reader);
     missing_features(reader);
     parts_for_profiles(reader);
 }
 
-/// Refuses YAML files. Their `key: value` lines look like properties, so they would be read wrongly
-/// without an error.
+/// Rejects YAML files. Their `key: value` lines look like properties, so they would be silently
+/// misread.
 pub(super) fn other_formats(path: &Path) -> Result<(), Vec<Refusal>> {
     let is_yaml =
         |ending: &str| ["yml", "yaml"].iter().any(|yaml| ending.eq_ignore_ascii_case(yaml));
@@ -25,7 +24,7 @@ pub(super) fn other_formats(path: &Path) -> Result<(), Vec<Refusal>> {
     Err(vec![bad_file(path, why)])
 }
 
-/// Refuses unknown keys of authentication: a misspelt key must not decide who has to log in.
+/// Rejects unknown authentication keys, so that a typo cannot disable authentication.
 pub(super) fn unknown_keys_of_logins(reader: &mut Reader<'_>) {
     let layers = reader.layers;
     for (name, given) in layers.unknown() {

@@ -1,5 +1,5 @@
-//! xDS, by the keys of Nacos' Istio module (`ecosystem.md` 1.1). The gRPC port always has it; the
-//! module's own port is opened if both of its switches are on.
+//! xDS settings, with the keys of Nacos' Istio module (`ecosystem.md` 1.1). The gRPC port always
+//! serves xDS; the dedicated port is opened if both of its switches are on.
 
 use super::{Module, Reader, Settings};
 use crate::settings::keys::{self, Key};
@@ -9,9 +9,9 @@ use std::net::SocketAddr;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct XdsSettings {
-    /// Of the module's own port, on the hosts of the gRPC port; empty if it is off.
+    /// Addresses of the dedicated port, on the hosts of the gRPC port; empty if it is off.
     pub addresses: Vec<SocketAddr>,
-    /// What the names of hosts end with.
+    /// The domain suffix of host names.
     pub domain: String,
     /// Streams without credentials from these networks may read `namespaces`.
     pub networks: Vec<Network>,

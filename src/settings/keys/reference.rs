@@ -89,7 +89,7 @@ pub const TOLERATED: &[(&str, Shape)] = &[
     ("server.ssl.protocol", Shape::Text("a name")),
 ];
 
-/// Keys of features that are not built. The value `true`, or any text, causes a warning.
+/// Keys of unsupported features. The value `true`, or any text, causes a warning.
 pub const LACKING: &[(&str, Shape)] = &[
     ("management.metrics.export.elastic.enabled", Shape::Flag),
     ("management.metrics.export.influx.enabled", Shape::Flag),
@@ -118,7 +118,7 @@ pub const LACKING: &[(&str, Shape)] = &[
     ("spring.profiles.include", Shape::Text("names")),
 ];
 
-/// Prefixes of keys that belong to modules which are not built.
+/// Key prefixes of unsupported modules.
 pub const FAMILIES: &[&str] = &[
     "db.pool.",
     "logging.",

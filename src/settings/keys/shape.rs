@@ -5,7 +5,7 @@
 pub enum Shape {
     /// `true` or `false`.
     Flag,
-    /// A whole number with its unit.
+    /// An integer with its unit.
     Whole { min: u64, max: u64, unit: &'static str },
     /// A number from 0 to 1.
     Share,
