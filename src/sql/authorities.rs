@@ -1,4 +1,4 @@
-//! The authorities whose certificates a database may show.
+//! The CAs that verify a database's certificate.
 
 use super::session::Failure;
 use super::target::{Encryption, Target};
@@ -8,7 +8,7 @@ use rustls::pki_types::CertificateDer;
 use std::path::Path;
 use std::sync::Arc;
 
-/// Reads the file, so that a damaged one is named, and not taken for one without authorities.
+/// Reads a CA file. A corrupt file is an error, not an empty list.
 ///
 /// # Errors
 /// It cannot be read, or has no certificate.
@@ -20,10 +20,10 @@ pub fn read(path: &Path) -> Result<Vec<CertificateDer<'static>>, Failure> {
     })
 }
 
-/// Settings for a connection that is encrypted, as it was asked for.
+/// The TLS configuration for the target's encryption mode.
 ///
 /// # Errors
-/// There is no authority that could be believed.
+/// There is no usable CA.
 pub fn client_config(target: &Target) -> Result<Arc<ClientConfig>, Failure> {
     let setup = |error: tls::ConfigError| Failure::Setup(error.to_string());
     let Encryption::Proven(proof) = target.encryption else {

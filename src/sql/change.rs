@@ -18,7 +18,7 @@ use nacre_shards::durable::command::{CapacityDraft, Command, Scope, Sizes};
 use nacre_shards::durable::namespace::Namespace;
 use nacre_shards::durable::stored::{Counted, Scratch, StoredRow, Verdict};
 
-/// What a transaction has done.
+/// The result of a committed transaction.
 pub struct Done {
     pub answer: Answer,
     /// The changed rows of the small tables.
@@ -35,7 +35,7 @@ impl Done {
     }
 }
 
-/// Why there is no answer.
+/// Why a transaction has no result.
 #[derive(Debug, PartialEq, Eq)]
 pub enum WriteError {
     /// Nothing was written.
@@ -50,7 +50,7 @@ impl From<Failure> for WriteError {
     }
 }
 
-/// Carries out a command in one transaction, again if it collides with another one.
+/// Executes a command in one transaction, and retries on a conflict with another one.
 ///
 /// # Errors
 /// See [`WriteError`].
@@ -110,7 +110,7 @@ fn change(
     }
 }
 
-/// Lets the rules decide on rows that were read.
+/// Applies the rules of `shards` to the rows that were read.
 fn decide(
     scratch: &mut Scratch,
     command: &Command<'_>,

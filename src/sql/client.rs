@@ -1,5 +1,5 @@
-//! The database as the Raft core sees it: commands and questions go to the thread, rows come back
-//! into the tables that all cores read.
+//! The Raft core's handle to the database: commands and queries go to the database thread, and rows
+//! come back into the tables that all cores read.
 
 use super::limits::{JOB_BYTES_MAX, JOBS_MAX};
 use super::queue::Job;
@@ -26,7 +26,7 @@ use std::{fmt, io};
 /// Called with the result of a command.
 type Answered = Box<dyn FnOnce(Result<Answer, Uncommitted>)>;
 
-/// Called with the answer to a question.
+/// Called with the reply to a query.
 type Replied = Box<dyn FnOnce(StateReply)>;
 
 enum Waiting {
@@ -38,9 +38,9 @@ enum Waiting {
 #[derive(Debug, Default)]
 pub struct Counters {
     pub commands: Cell<u64>,
-    /// Commands refused because too many waited.
+    /// Commands rejected because the queue was full.
     pub refused_full: Cell<u64>,
-    /// Commands refused because no database took them.
+    /// Commands rejected because no database accepted writes.
     pub refused_away: Cell<u64>,
     /// Commands rejected because they waited too long for a lock or in the queue.
     pub refused_timeout: Cell<u64>,
@@ -71,11 +71,11 @@ pub struct Database {
     woken: Pollable<OwnedFd>,
     /// What readers see, except for what the log holds.
     state: RefCell<State>,
-    /// Told which configs have changed, before the writer is answered.
+    /// Called with the changed configs, before the writer gets its reply.
     told: Box<dyn Fn(Arc<[Change]>)>,
     waiting: RefCell<HashMap<u64, Waiting>>,
     next: Cell<u64>,
-    /// Bytes of the commands without an answer.
+    /// Bytes of the pending commands.
     bytes: Cell<usize>,
     is_loaded: Cell<bool>,
     is_stopping: Cell<bool>,
@@ -100,7 +100,7 @@ pub enum ReadyError {
 }
 
 impl Database {
-    /// Takes over the thread, and begins to take in what it reports.
+    /// Starts processing the reports of the database thread.
     ///
     /// # Errors
     /// The limit of open files.
@@ -129,7 +129,7 @@ impl Database {
         Ok(database)
     }
 
-    /// Takes in reports as long as the node runs.
+    /// Processes reports as long as the node runs.
     async fn listen(self: Rc<Self>) {
         loop {
             if self.take_reports() > 0 {
@@ -143,7 +143,8 @@ impl Database {
         }
     }
 
-    /// Takes in what has arrived: rows are shown and told before their writers are answered.
+    /// Processes the received reports. Rows are published and notified before their writers get a
+    /// reply.
     fn take_reports(&self) -> usize {
         let (mut taken, mut answers, mut is_changed) = (0, Vec::new(), false);
         while let Ok(report) = self.ends.reports.try_recv() {
@@ -215,7 +216,7 @@ impl Database {
                     "connected to the database"
                 );
             }
-            // As loud as the loss was.
+            // Logged at the same level as the outage.
             Health::Writable(server) => {
                 tracing::warn!(
                     target: "nacre::external_store::client",
@@ -269,7 +270,7 @@ impl Database {
     /// Waits until everything was read. Returns false if the node stops before.
     ///
     /// # Errors
-    /// The database cannot be used as it is, or was not reached for this long. Says why.
+    /// The database is unusable, or was unreachable until the timeout.
     pub async fn ready(&self, timeout: Duration) -> Result<bool, ReadyError> {
         let decided = poll_fn(|cx| {
             if self.is_loaded.get() {
@@ -308,17 +309,18 @@ impl Database {
         self.sleepers.borrow_mut().wake();
     }
 
-    /// The connection, as an operator sees it: whether writes are taken, and the server or why not.
+    /// The connection status for operators: whether writes are accepted, and the server or the
+    /// error.
     pub fn health(&self) -> Status {
         Status { health: self.health.borrow().clone(), problems: self.problems.borrow().clone() }
     }
 
-    /// Whether writes are taken.
+    /// Whether writes are accepted.
     pub fn takes_writes(&self) -> bool {
         matches!(*self.health.borrow(), Health::Writable(_))
     }
 
-    /// Carries out a command. `then` is called once it is committed and shown, or with why not.
+    /// Executes a command. `then` is called once it is committed and visible, or with the error.
     pub fn change(&self, command: Bytes, then: impl FnOnce(Result<Answer, Uncommitted>) + 'static) {
         let bytes = command.len();
         let refused = match &*self.health.borrow() {
@@ -348,7 +350,7 @@ impl Database {
         then(Err(why));
     }
 
-    /// Answers a question, from memory or from the database.
+    /// Executes a query, from memory or from the database.
     pub fn look(&self, question: &StateQuery, then: impl FnOnce(StateReply) + 'static) {
         if let StateQuery::Namespaces | StateQuery::Capacity { .. } = question
             && let Lookup::StateReply(reply) = self.state.borrow().look(question)
@@ -361,7 +363,7 @@ impl Database {
         }
     }
 
-    /// Hands a job to the thread; gives back who waits for it if it has no room.
+    /// Sends a job to the thread; returns the callback if the queue is full.
     fn submit(&self, job: impl FnOnce(u64) -> Job, waiting: Waiting) -> Result<(), Waiting> {
         if self.waiting.borrow().len() >= JOBS_MAX {
             return Err(waiting);

@@ -1,4 +1,4 @@
-//! The connection in use, and finding the server that takes writes.
+//! The active connection, and failover to the writable server.
 
 use super::isolated::{IsolatedSession, isolate};
 use super::older;
@@ -11,7 +11,7 @@ pub struct Connection {
     pub is_writable: bool,
     /// The server, for messages.
     pub target: String,
-    /// What its tables have no place for, because they are those of an older Nacos.
+    /// The features that an older Nacos schema cannot store.
     pub lost: Option<String>,
     /// The seconds by which the URL's time zone is ahead of the server's.
     pub zone_lead_s: i32,
@@ -43,11 +43,11 @@ fn open(target: &Target) -> Result<Connection, Failure> {
     Ok(Connection { session, is_writable, target: target.to_string(), lost, zone_lead_s })
 }
 
-/// Connects to the first server that takes writes; if none does, to the first that answers.
+/// Connects to the first writable server, or else to the first reachable one.
 ///
 /// # Errors
-/// No server can be used. Says why for each. It is [`Failure::Setup`] only if none may do after a
-/// while.
+/// No server is usable; the message has each server's error. It is a setup error only if no retry
+/// can help.
 pub fn connect(targets: &[Target]) -> Result<Connection, Failure> {
     let mut readable = None;
     let (mut failures, mut is_setup) = (Vec::new(), true);

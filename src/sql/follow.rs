@@ -1,4 +1,4 @@
-//! Loads the tables and polls them for the changes of others. The rows are the truth.
+//! Loads the tables and polls them for changes by other writers. The rows are authoritative.
 //!
 //! * Every server adds a row of history with each change, so new rows name the configs to read.
 //! * Both tables of configs are compared page by page (`scan`), which finds SQL edits.
@@ -38,7 +38,7 @@ struct Tail {
 
 type SmallRows = BTreeMap<(u8, Box<str>), StoredRow>;
 
-/// What is known of the database.
+/// Tracks the contents of the database.
 #[derive(Debug)]
 pub struct Follower {
     tenants: Tenants,
@@ -273,7 +273,7 @@ impl Follower {
         Ok(())
     }
 
-    /// Reads several configs and serves them. Returns those that need [`Follower::refresh`].
+    /// Reads several configs and serves them. Returns those that need [`TableWatcher::refresh`].
     fn refresh_batch(
         &mut self,
         session: &mut dyn Session,

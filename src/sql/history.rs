@@ -1,4 +1,4 @@
-//! Questions about history, which is read from the database only.
+//! History queries, which always read the database.
 
 use super::entry;
 use super::limits::HISTORY_SEARCHED_MAX;
@@ -10,7 +10,6 @@ use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::history::{ContentLocation, Operation};
 use nacre_shards::durable::question::{HistoryGray, HistoryRow, OlderRows, StateQuery, StateReply};
 
-/// Answers a question.
 ///
 /// # Errors
 /// See [`Failure`].

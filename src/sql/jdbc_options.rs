@@ -1,5 +1,4 @@
-//! What a JDBC URL says about encryption, which it does with up to four parameters that count
-//! together.
+//! The TLS options of a JDBC URL. Up to four parameters together determine the mode.
 
 use super::target::{Encryption, Platform, UrlError, unknown_value};
 use nacre_transport::tls::Proof;
@@ -14,16 +13,16 @@ pub struct JdbcOptions {
     wanted: Option<bool>,
     /// `requireSSL`.
     is_required: bool,
-    /// `verifyServerCertificate`, or a `sslfactory` that looks at certificates or does not.
+    /// `verifyServerCertificate`, or whether the `sslfactory` verifies certificates.
     is_verified: Option<bool>,
     pub authorities: Option<PathBuf>,
 }
 
 impl JdbcOptions {
-    /// Takes a parameter. False: it is about something else.
+    /// Applies a parameter. Returns false if it is not about TLS.
     ///
     /// # Errors
-    /// Its value is none that it can have.
+    /// The value is invalid.
     pub fn take(&mut self, platform: Platform, name: &str, value: &str) -> Result<bool, UrlError> {
         let flag = || match &*value.to_ascii_lowercase() {
             "true" | "yes" => Ok(true),
@@ -75,7 +74,7 @@ impl JdbcOptions {
         Ok(true)
     }
 
-    /// What they say together. Whoever has asked for encryption gets no connection without it.
+    /// The resulting mode. If TLS is requested, plaintext is never used.
     pub fn encryption(&self, platform: Platform) -> Encryption {
         if let Some(mode) = self.mode {
             return mode;
@@ -102,7 +101,7 @@ impl JdbcOptions {
     }
 }
 
-/// The values of both, and those of MariaDB's client.
+/// Parses an SSL mode of MySQL, PostgreSQL or MariaDB.
 fn mode(value: &str) -> Option<Encryption> {
     Some(match value.to_ascii_uppercase().replace('_', "-").as_str() {
         "DISABLED" | "DISABLE" => Encryption::None,

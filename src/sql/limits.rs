@@ -1,8 +1,8 @@
-//! Every bound of this folder.
+//! Limits of this crate.
 
 use std::time::Duration;
 
-/// Commands and questions that wait for the database; further ones are refused as busy.
+/// Commands and queries that wait for the database; further ones are rejected as busy.
 pub const JOBS_MAX: usize = 4_096;
 
 /// Bytes of the commands that wait.
@@ -52,7 +52,7 @@ pub const PROBLEMS_LISTED_MAX: usize = 20;
 /// Pause between tries to connect.
 pub const CONNECT_EVERY: Duration = Duration::from_secs(1);
 
-/// While no server takes writes: pause between looks for one that does.
+/// Interval of searching for a writable server while there is none.
 pub const FIND_WRITABLE_EVERY: Duration = Duration::from_secs(2);
 
 /// Rows compared by one statement. They have no contents.
@@ -65,7 +65,7 @@ pub const MARKED_BYTES_PER_PAGE: u64 = 4 << 20;
 /// Configs read by one statement at the start, with their contents.
 pub const CONFIGS_PER_PAGE: u64 = 100;
 
-/// Rows of history that are looked at once more: writers that began earlier may commit later.
+/// Rows of history that are read again, because writers that began earlier may commit later.
 pub const HISTORY_OVERLAP: u64 = 100;
 
 /// If history grows by more rows between two polls, the tables are compared instead.

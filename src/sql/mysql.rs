@@ -15,7 +15,7 @@ use std::error::Error as _;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
-/// Statements that are kept prepared: more than there are.
+/// Size of the prepared statement cache; exceeds the number of distinct statements.
 const PREPARED_MAX: usize = 128;
 
 /// The protocol's largest packet. Rows may be larger than the server's `max_allowed_packet`, which
@@ -25,13 +25,13 @@ const PACKET_BYTES_MAX: usize = 1 << 30;
 /// Bytes of a packet that are reserved for everything but its texts.
 const PACKET_OVERHEAD_BYTES: usize = 512;
 
-/// What a session needs beyond the server's defaults.
+/// Session settings that differ from the server's defaults.
 const BEGINNING: [&str; 4] = [
     // The shortest lock timeout there is. Other jobs run before the statement is retried.
     "SET SESSION innodb_lock_wait_timeout = 1, lock_wait_timeout = 1",
     // Two nodes that insert different configs do not lock each other out.
     "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
-    // A value that does not fit is refused, never cut.
+    // A value that does not fit is rejected, never truncated.
     "SET SESSION sql_mode = CONCAT(@@sql_mode, ',STRICT_ALL_TABLES')",
     // All tags of a config come as one text.
     "SET SESSION group_concat_max_len = 1048576",
@@ -207,7 +207,7 @@ fn is_unreachable(error: &Error) -> bool {
     matches!(error, Error::DriverError(CouldNotConnect(_) | ConnectTimeout))
 }
 
-/// The library believes public authorities beside those of the file.
+/// The driver also trusts public CAs, in addition to those of the file.
 fn tls(target: &Target) -> Result<Option<SslOpts>, Failure> {
     let any_host = SslOpts::default().with_danger_skip_domain_validation(true);
     let tls = match target.encryption {
@@ -224,8 +224,8 @@ fn tls(target: &Target) -> Result<Option<SslOpts>, Failure> {
     Ok(Some(tls.with_root_cert_path(target.authorities.clone())))
 }
 
-/// Whether encryption has failed, and nothing else: the server has none, one that is too old, or a
-/// certificate that does not prove what it must.
+/// Whether the error is a TLS failure: the server has no TLS, an outdated version, or an invalid
+/// certificate.
 fn is_of_tls(error: &Error) -> bool {
     match error {
         Error::TlsError(_) | Error::DriverError(DriverError::TlsNotSupported) => true,
@@ -255,9 +255,9 @@ struct Translated {
     order: Vec<usize>,
 }
 
-/// The statement as MySQL takes it: an insert needs no `RETURNING`, and times of whole seconds are
-/// rounded up. A Nacos server looks for changes with `gmt_modified >= the time of its last look`,
-/// which has milliseconds: a time that was rounded down would be missed.
+/// Translates a statement to MySQL: an insert needs no `RETURNING`, and times are rounded up to
+/// whole seconds. Nacos polls with `gmt_modified >=` its last poll time, which has milliseconds, so
+/// it would miss a time that was rounded down.
 fn translated(statement: &str) -> Translated {
     let text = statement.split(" RETURNING ").next().unwrap_or(statement);
     let text = text.replace("SOON()", "(NOW() + INTERVAL 1 SECOND)");
@@ -305,7 +305,7 @@ fn value(received: mysql::Value) -> Value {
     }
 }
 
-/// By the numbers in MySQL's and MariaDB's lists of server errors.
+/// Classifies an error by MySQL's and MariaDB's server error codes.
 fn failure(error: Error) -> Failure {
     if is_of_tls(&error) {
         return Failure::Setup(format!("failed to establish TLS: {error}"));

@@ -1,22 +1,22 @@
 //! Tables of Nacos before 2.5, which lack some of today's columns and tables.
 //!
-//! Statements are written for today's tables. Here they are made to fit: a missing column is read
-//! as empty, and left out when it would be written empty. What such tables have no place for is
-//! refused, never dropped. Gray releases are read from the two tables that held them before.
+//! Statements are written for the current schema and adapted here: a missing column is read as
+//! empty, and omitted if its value is empty. Data that the schema cannot store is rejected, never
+//! dropped. Gray releases are read from the two legacy tables.
 
 use super::rows::read_comment;
 use super::session::{Failure, Row, Session, Value};
 use super::statements as sql;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-/// What later versions have added.
+/// A table or column that a later version added.
 struct Later {
     table: &'static str,
     /// Empty: the whole table.
     column: &'static str,
-    /// What there is no place for without it.
+    /// The feature that cannot be stored without it.
     lost: &'static str,
-    /// Written values may be left out even if they say something.
+    /// Non-empty values may be omitted.
     may_be_lost: bool,
 }
 
@@ -68,7 +68,7 @@ const GRAY_COLUMNS: [&str; 11] = [
     "encrypted_data_key",
 ];
 
-/// The columns of each table that is there.
+/// The columns of each existing table.
 #[derive(Debug, Default)]
 pub struct Tables(BTreeMap<String, BTreeSet<String>>);
 
@@ -89,7 +89,7 @@ impl Tables {
     fn lost(&self) -> Option<String> {
         let mut lost: Vec<&str> = self.lacks().iter().map(|later| later.lost).collect();
         lost.dedup();
-        // Without the main table they are not Nacos': the first statement says so.
+        // Without the main table this is not a Nacos schema, which the first statement reports.
         (!lost.is_empty() && self.has("config_info", "")).then(|| lost.join("; "))
     }
 
@@ -107,27 +107,28 @@ impl Tables {
     }
 }
 
-/// A statement for the tables that are there.
+/// A statement adapted to the existing tables.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum AdaptedStatement {
-    /// Reads nothing; writes what there is no place for.
+    /// The table is missing: reads return nothing, and writes are rejected.
     Nowhere(&'static str),
     Sent {
         text: String,
-        /// Which of its values are left out, in this order, and why if they may not be.
+        /// The indices of the omitted values, in order, each with the feature that it needs if it
+        /// must be empty.
         unsent: Vec<(usize, Option<&'static str>)>,
     },
 }
 
-/// A connection to tables that lack something.
+/// A session on an older schema.
 pub struct Older {
     inner: Box<dyn Session>,
     tables: Tables,
     fitted: HashMap<String, AdaptedStatement>,
 }
 
-/// Looks at the tables behind a connection. Also returns what they have no place for, if there is
-/// anything.
+/// Inspects the schema and wraps the session if it is an older one. Also returns the features that
+/// it cannot store.
 ///
 /// # Errors
 /// See [`Failure`].
@@ -265,8 +266,8 @@ fn old_grays(statement: &str, tables: &Tables) -> Option<String> {
     Some(selects.collect::<Vec<_>>().join(" UNION ALL ")).filter(|text| !text.is_empty())
 }
 
-/// The same `INSERT` or `UPDATE` without a column; also which value falls away with it. `None`: it
-/// does not name the column.
+/// Removes a column from an `INSERT` or `UPDATE`, and returns the index of its value. `None` if the
+/// statement does not name the column.
 fn without(statement: &str, column: &str) -> Option<(String, Option<usize>)> {
     let placeholders = |pieces: &[&str]| pieces.iter().filter(|piece| piece.contains('?')).count();
     if let Some((head, rest)) = statement.split_once(" SET ") {

@@ -277,15 +277,15 @@ impl<'a> FromSql<'a> for Value {
     }
 }
 
-/// Whether encryption has failed, and nothing else: the server has none, one that is too old, or a
-/// certificate that does not prove what it must. The library tells it by its text only.
+/// Whether the error is a TLS failure: the server has no TLS, an outdated version, or an invalid
+/// certificate. The driver exposes this only in the message.
 fn is_of_tls(error: &tokio_postgres::Error) -> bool {
     let io = error.source().and_then(|source| source.downcast_ref::<io::Error>());
     error.to_string().starts_with("error performing TLS handshake")
         && io.is_none_or(|error| error.kind() == io::ErrorKind::InvalidData)
 }
 
-/// By the classes and codes of SQLSTATE.
+/// Classifies an error by its SQLSTATE.
 fn failure(error: &tokio_postgres::Error) -> Failure {
     let Some(of_server) = error.as_db_error() else {
         let source = error.source().map(|source| format!(": {source}")).unwrap_or_default();

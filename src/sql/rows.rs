@@ -1,4 +1,4 @@
-//! Rows of the tables as configs, and back.
+//! Converts between table rows and configs.
 
 use super::session::{Row, Value};
 use nacre_shards::config::details::{self, Details};
@@ -9,8 +9,8 @@ use nacre_shards::key::{ConfigKey, ConfigName, PUBLIC};
 use serde_json::{Map, Value as Json};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// Who writes the copies of configs between the two names of the default namespace. Nacos knows
-/// copies by this name.
+/// The author of the copies of configs between the two names of the default namespace. Nacos
+/// recognizes copies by this name.
 pub const COPIER: &str = "nacos_namespace_migrate";
 
 /// The names of namespaces in the tables. The default one is `''` for Nacos 2 and `public` for
@@ -272,7 +272,7 @@ pub fn extras(details: &Details<'_>, gray: Option<(&str, Rule<'_>)>, comment: &s
             if !source_user.is_empty() {
                 json.insert("src_user".to_owned(), source_user.into());
             }
-            // A text in the text, as Nacos has it.
+            // Nested JSON in a string, as in Nacos.
             json.insert("gray_rule".to_owned(), rule_text(rule).into());
         }
     }

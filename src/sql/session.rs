@@ -1,4 +1,4 @@
-//! One connection to a database, whichever it is: statements with values, and what can go wrong.
+//! A database session, independent of the dialect: statements, values and errors.
 
 use std::fmt;
 
@@ -67,20 +67,20 @@ impl Row {
     }
 }
 
-/// Why a statement was not carried out. The texts are for operators and for the log.
+/// Why a statement failed. The messages are for operators and the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Failure {
-    /// The connection is lost, or there is none to be had.
+    /// The connection is lost or cannot be established.
     Lost(String),
-    /// Another writer was in the way: the transaction has to be done again.
+    /// A conflict with another writer: the transaction must be retried.
     Collided(String),
     /// A row or table stayed locked for the lock timeout. The connection is still usable.
     Locked(String),
-    /// This server takes no writes: it is a replica, or was made one.
+    /// The server is read-only, for example a replica.
     ReadOnly(String),
-    /// It does not go away by itself: a wrong password, a missing table.
+    /// A permanent error, such as a wrong password or a missing table.
     Setup(String),
-    /// The database does not take these values.
+    /// The database rejects these values.
     Refused(String),
 }
 
@@ -145,7 +145,7 @@ pub trait Session: Send {
     /// Updates or deletes a row on condition that it still has the values that were read.
     ///
     /// # Errors
-    /// [`Failure::Collided`] if no row matches.
+    /// [`SqlError::Conflict`] if no row matches.
     fn write_if_unchanged(&mut self, statement: &str, values: &[Value]) -> Result<(), Failure> {
         match self.write(statement, values)? {
             0 => Err(Failure::Collided("the row was changed concurrently".to_owned())),
@@ -159,19 +159,19 @@ pub trait Session: Send {
     /// See [`Failure`].
     fn begin(&mut self) -> Result<(), Failure>;
 
-    /// Ends it. After an error it is unknown whether it was committed.
+    /// Commits the transaction. After an error, its outcome is unknown.
     ///
     /// # Errors
     /// See [`Failure`].
     fn commit(&mut self) -> Result<(), Failure>;
 
-    /// Gives it up.
+    /// Rolls the transaction back.
     ///
     /// # Errors
     /// See [`Failure`].
     fn roll_back(&mut self) -> Result<(), Failure>;
 
-    /// Whether this server takes writes.
+    /// Whether this server accepts writes.
     ///
     /// # Errors
     /// See [`Failure`].

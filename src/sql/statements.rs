@@ -1,8 +1,8 @@
-//! Every statement that is sent, in the words of [`Statement`](super::session::Statement).
+//! All SQL statements, in the dialect of [`Statement`](super::session::Statement).
 //!
-//! The tables are those of Nacos 2.5 and later (`schema/`); `older` makes the statements fit
-//! others. Values are never part of a text. Names are always compared with `==`: most collations
-//! ignore trailing spaces, and some of Nacos' tables also ignore case and accents.
+//! They are written for the tables of Nacos 2.5 and later (`schema/`); `older` adapts them to
+//! earlier ones. Values are always bound as parameters. Names are always compared with `==`: most
+//! collations ignore trailing spaces, and some of Nacos' tables also ignore case and accents.
 
 use super::session::Statement;
 
@@ -26,7 +26,7 @@ pub fn with_tags(statement: &str, joined: &str) -> String {
     statement.replace("TAGS()", &tags)
 }
 
-/// Which columns there are.
+/// Lists the columns of the schema.
 pub const COLUMNS: Statement =
     "SELECT table_name, column_name FROM information_schema.columns WHERE HERE()";
 

@@ -1,4 +1,4 @@
-//! Where the databases are: JDBC URLs, as Nacos' users have them.
+//! Parses JDBC URLs, as used in Nacos' settings.
 
 use super::jdbc_options::JdbcOptions;
 use super::zone::Zone;
@@ -45,12 +45,12 @@ impl fmt::Debug for Password {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Encryption {
     None,
-    /// With any certificate if the server can, else not at all: what Java's clients do if nothing
-    /// is said.
+    /// TLS without verification if the server supports it, else plaintext: the default of the Java
+    /// drivers.
     Preferred,
-    /// With any certificate.
+    /// TLS is required, but the certificate is not verified.
     Any,
-    /// With a certificate that proves this, or not at all.
+    /// TLS is required, and the certificate is verified.
     Proven(Proof),
 }
 
@@ -66,10 +66,10 @@ pub struct Target {
     pub user: String,
     pub password: Password,
     pub encryption: Encryption,
-    /// The file with the certificates of authorities; `None`: those that this machine trusts.
+    /// The CA file; `None`: the system trust store.
     pub authorities: Option<PathBuf>,
     pub connect_timeout: Duration,
-    /// How long the server may take for an answer.
+    /// The timeout of each response.
     pub answer_timeout: Duration,
     /// MySQL's `serverTimezone`; `None`: the server's own zone.
     pub zone: Option<Zone>,
@@ -77,7 +77,7 @@ pub struct Target {
     pub ignored: Vec<String>,
 }
 
-/// For a URL that names none. Nacos' own example has 1 s and 3 s; a full table may take longer.
+/// Default timeouts. Nacos' own example has 1 s and 3 s, but reading a full table may take longer.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -85,7 +85,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// host is used.
 const MULTI_HOST_MODES: [&str; 4] = ["loadbalance:", "replication:", "sequential:", "failover:"];
 
-/// Parameters that set how the Java client works inside, or what is always so here.
+/// Parameters that tune the Java driver's internals, or select behaviour that is fixed here.
 const WITHOUT_EFFECT: &[&str] = &[
     "allowLoadLocalInfile",
     "allowMultiQueries",
@@ -341,7 +341,7 @@ fn host_and_port(text: &str) -> Option<(String, Option<u16>)> {
     is_valid.then_some((endpoint.host, endpoint.port))
 }
 
-/// Without `%20` and its like.
+/// Decodes percent escapes.
 fn decoded(text: &str) -> Result<String, UrlError> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();

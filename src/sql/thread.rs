@@ -1,6 +1,5 @@
-//! The thread that talks to the database: one job after the other, and looking for changes of
-//! others in between. All statements take one way, so what it reads is never older than what it has
-//! written.
+//! The database thread. It runs jobs sequentially and polls for external changes in between. All
+//! statements use one connection, so reads are never older than its own writes.
 
 use super::change::{self, WriteError};
 use super::connection::{Connection, connect};
@@ -28,12 +27,12 @@ use std::thread;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 use std::{fmt, io};
 
-/// What the core is told, in this order: rows first, then the answers that follow from them.
+/// A message to the core. Rows precede the replies that depend on them.
 #[derive(Debug)]
 pub enum Report {
-    /// Everything is read anew: rows that were reported before do not count.
+    /// A full reload starts: rows reported earlier are void.
     Begin,
-    /// These rows are as given here now.
+    /// The current values of these rows.
     Rows(Vec<StoredRow>),
     /// Everything was read.
     Loaded,
@@ -67,11 +66,11 @@ pub enum Health {
     Starting,
     /// Connected to this server.
     Writable(String),
-    /// This server answers, but takes no writes, and no other one does.
+    /// This server is reachable but read-only, and no other one is writable.
     ReadOnly(String),
     /// Why no server can be used.
     Away(String),
-    /// Why none will be until somebody changes something there or in the settings.
+    /// A permanent error, which needs a change in the database or the settings.
     Unusable(String),
 }
 
@@ -137,7 +136,7 @@ struct Worker {
     connection: Option<Connection>,
     /// Everything was read once.
     is_loaded: bool,
-    /// [`Connection::lost`] and [`Connection::zone_lead_s`], as they were logged last.
+    /// [`Connection::unsupported`] and [`Connection::zone_lead_s`], as last logged.
     warned: (Option<String>, i32),
     queue: Queue,
     /// How long a write is retried while its rows are locked: the URL's `socketTimeout`.
@@ -156,7 +155,7 @@ struct Worker {
     health: Health,
     connect_at: Instant,
     look_at: Instant,
-    /// The unanswered [`StateQuery::SyncConfigs`] by ticket; at most one per core.
+    /// The pending [`StateQuery::SyncConfigs`] by ticket; at most one per core.
     syncs: Vec<(u64, Verification)>,
 }
 
@@ -248,7 +247,7 @@ impl Worker {
         }
     }
 
-    /// Connects, unless the present connection is as good as any.
+    /// Connects, and keeps the current connection unless the new one is writable.
     fn connect(&mut self) {
         match connect(&self.targets) {
             Ok(found) if !found.is_writable && self.connection.is_some() => {}
@@ -291,7 +290,7 @@ impl Worker {
         self.warned = (found.lost.clone(), found.zone_lead_s);
     }
 
-    /// Gives the connection up, and says why.
+    /// Drops the connection and reports the error.
     fn lose(&mut self, failure: Failure) {
         (self.connection, self.locked_since) = (None, None);
         self.connect_at = now() + CONNECT_EVERY;
@@ -496,8 +495,8 @@ impl Worker {
                 }
                 Err(WriteError::Not(failure)) => failure,
             };
-            // Nothing was written. If the database was restarted, or another server takes writes
-            // now, the command is carried out there.
+            // Nothing was written. If the database was restarted or has failed over, the command is
+            // retried there.
             let why = match failure {
                 Failure::Lost(_) => Uncommitted::Database,
                 Failure::ReadOnly(_) => Uncommitted::DatabaseReadOnly,
@@ -536,7 +535,7 @@ impl Worker {
     }
 }
 
-/// The database does not take the values of a command: the writer is told its reason.
+/// The rejection of a command whose values the database does not accept.
 fn refused(why: String) -> Answer {
     let text = format!("The database rejected the write: {why}");
     Answer::Refused(Refused { code: Code::ServerError, text: text.into() })

@@ -22,8 +22,8 @@ pub struct Accounts {
     pub problems: Vec<String>,
 }
 
-/// Reads the three tables. Roles of unknown users and rights that Nacos does not have are left
-/// out.
+/// Reads the three tables. Roles of unknown users, and actions that Nacos does not have, are
+/// skipped.
 ///
 /// # Errors
 /// See [`Failure`].

@@ -17,7 +17,7 @@ use nacre_shards::durable::question::HistoryRow;
 use nacre_shards::durable::stored::{Counted, Scratch, StoredRow};
 use nacre_shards::key::{ConfigKey, ConfigName};
 
-/// Carries out a publish or remove.
+/// Executes a publish or remove.
 pub fn change(
     session: &mut dyn Session,
     scratch: &mut Scratch,

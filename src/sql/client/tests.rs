@@ -11,7 +11,7 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 const NAME: ConfigName<'_> = ConfigName { data_id: "a", group: "g", namespace: "public" };
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// A database whose thread is played by the test.
+/// A database whose thread is simulated by the test.
 struct Played {
     database: Rc<Database>,
     tables: Arc<Tables>,

@@ -1,4 +1,4 @@
-//! rustls as the client of PostgreSQL takes it.
+//! A rustls connector for `tokio_postgres`.
 
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
@@ -48,7 +48,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> TlsConnect<S> for Hands
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> TlsStream for Encrypted<S> {
-    /// None: the login does not prove which certificate this side has seen.
+    /// Channel binding is not supported.
     fn channel_binding(&self) -> ChannelBinding {
         ChannelBinding::none()
     }
