@@ -10,14 +10,13 @@ use std::{fs, io, thread};
 /// Timeout of connecting, and of the whole exchange after that.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Between two tries.
 const AGAIN: Duration = Duration::from_secs(1);
 
 /// Enough for a thousand members with metadata.
 const RESPONSE_BYTES_MAX: u64 = 256 * 1024;
 
-/// The list of the last start that got one, in the data directory. A node must start again while
-/// the address server is away.
+/// The last fetched list, in the data directory, so that a node can restart while the address
+/// server is down.
 const KEPT: &str = "address-server.conf";
 
 /// Why the address server provided no member list.
@@ -58,7 +57,7 @@ pub fn members(server: &AddressServer, data: &Path) -> Result<(String, bool), Fe
     }
 }
 
-/// Keeps a list for later starts.
+/// Saves a list for later starts.
 ///
 /// # Errors
 /// It cannot be written.

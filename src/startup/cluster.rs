@@ -75,7 +75,7 @@ pub struct Node {
     listeners: Cell<Vec<TcpListener>>,
 }
 
-/// Answers questions of other members' consoles.
+/// Handles console queries from other members.
 pub type Answering = Rc<dyn Fn(Bytes) -> Handling>;
 
 /// Passes requests of other members to the parts of this node.

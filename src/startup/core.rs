@@ -40,7 +40,7 @@ use std::sync::Arc;
 /// A core's end of the message queues, while it is moved to the core's thread.
 pub type ChannelPort = Port<CoreRequest, CoreReply>;
 
-/// Paths that answer a plain `GET` on the gRPC port, for load balancers and test tools.
+/// Paths that serve a plain `GET` on the gRPC port, for load balancers and test tools.
 const HEALTH_PATHS: [&str; 2] = ["/health", "/"];
 
 /// Connection slots of a core in addition to the node's connection limit.

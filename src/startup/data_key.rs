@@ -1,5 +1,5 @@
-//! The key of an encrypted data directory: opened or made at the start, and encrypted anew when its
-//! key service has another key.
+//! The key of an encrypted data directory: loaded or generated at startup, and re-encrypted when
+//! the key service rotates its key.
 
 use crate::settings::Settings;
 use crate::startup::remembered;
@@ -21,18 +21,18 @@ use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::thread::{Builder, sleep};
 use std::time::Duration;
 
-/// How long a start waits for a key service that does not answer, and how often it asks: both may
-/// start at the same time.
+/// How long startup waits for an unreachable key service, and the retry interval: both may start at
+/// the same time.
 const PATIENCE: Duration = Duration::from_secs(60);
 const AGAIN: Duration = Duration::from_millis(500);
 
-/// Interval of asking which key the service has now.
+/// Interval of checking the service's current key id.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
 
 /// Small files with secrets, which are encrypted as a whole.
 const SECRETS: [&str; 2] = [crate::startup::token_key::FILE, nacre_node::hooks::webhook::FILE];
 
-/// Questions to the key service while the node runs.
+/// Counters of the periodic key checks.
 #[derive(Debug)]
 pub struct Checks {
     same: Tally,
@@ -54,7 +54,7 @@ impl Tallied for Checks {
     }
 }
 
-/// The data directory's key, if it is encrypted. Its service is followed until this is dropped.
+/// The data directory's key, if it is encrypted. The key service is watched until this is dropped.
 #[derive(Debug, Default)]
 pub struct DataKey(Option<(Vault, SyncSender<()>, Arc<Checks>)>);
 
@@ -63,7 +63,7 @@ impl DataKey {
         self.0.as_ref().map(|(vault, ..)| vault)
     }
 
-    /// How small files are written.
+    /// The cipher for small files.
     pub fn texts(&self) -> SmallFileCipher {
         SmallFileCipher::new(self.vault().map(|vault| vault.key.clone()))
     }
@@ -77,11 +77,11 @@ impl DataKey {
     }
 }
 
-/// Opens the data directory's key, and follows its key service. Makes a key if a service was named
-/// and there is none; then what is there in plain text is encrypted.
+/// Loads the data directory's key and watches its key service. If a service is configured and there
+/// is no key, generates one and encrypts the existing data.
 ///
 /// # Errors
-/// The key service does not answer or refuses; the files cannot be written.
+/// The key service is unreachable or rejects the request, or the files cannot be written.
 pub fn open(settings: &Settings, signals: &Signals) -> Result<DataKey, Failure> {
     let folder = settings.data.join(raft::FOLDER);
     let failed = |error: io::Error| Failure::new(exit::DATA, format!("encrypted data: {error}"));
@@ -112,7 +112,7 @@ pub fn open(settings: &Settings, signals: &Signals) -> Result<DataKey, Failure> 
     Ok(DataKey(Some((vault, running, checks))))
 }
 
-/// Repeats what needs the key service until it succeeds, in limited time.
+/// Retries a call to the key service until it succeeds or times out.
 fn patiently(signals: &Signals, ask: impl Fn() -> io::Result<Vault>) -> io::Result<Vault> {
     let began = now();
     let mut was_told = false;
@@ -158,7 +158,7 @@ fn encrypt_text(data: &Path, name: &str, texts: &SmallFileCipher) -> io::Result<
     nacre_runtime::file::write_atomic(&path, &texts.sealed(name, text)?)
 }
 
-/// Follows the key service until the sender is dropped.
+/// Watches the key service until the sender is dropped.
 fn follow(vault: &Vault, folder: &Path) -> io::Result<(SyncSender<()>, Arc<Checks>)> {
     let (running, ended) = sync_channel(1);
     let checks = Arc::new(Checks::new());
@@ -186,7 +186,7 @@ struct Follower {
     folder: PathBuf,
     vault: Vault,
     checks: Arc<Checks>,
-    /// Why the last question failed, so that each reason is logged once.
+    /// The error of the last check, so that each one is logged once.
     refused: Option<String>,
 }
 
@@ -215,7 +215,8 @@ impl Follower {
         }
     }
 
-    /// Encrypts the data key with the service's key of today. True if that is another one.
+    /// Re-encrypts the data key with the service's current key. Returns whether that key has
+    /// changed.
     fn renew(&mut self) -> io::Result<bool> {
         let key_id = self.kms.key_id()?;
         if key_id == self.vault.envelope.key_id {

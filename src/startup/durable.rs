@@ -38,8 +38,8 @@ const INDEX_CHECK_EVERY: Duration = Duration::from_secs(1);
 
 const DAY_MS: u64 = 86_400_000;
 
-/// What a member is told whose list has no other member: alone it would show its clients too few
-/// instances.
+/// The error for a cluster member whose list has no other member: on its own it would serve
+/// incomplete instance lists.
 const UNLISTED: &str = "the data directory belongs to a cluster, but no other member is listed; \
                         list all members in nacos.member.list or conf/cluster.conf, or use an \
                         empty data directory to run a standalone node";
@@ -50,9 +50,9 @@ const OFFER_EVERY: Duration = Duration::from_millis(200);
 /// The threads of a node's stores.
 pub struct Stores {
     disk: Disk,
-    /// That of the external database, if there is one.
+    /// The channels to the external database's thread, if there is one.
     database: Option<nacre_sql::Ends>,
-    /// How small files of the data directory are written.
+    /// The cipher for small files of the data directory.
     pub texts: SmallFileCipher,
 }
 
@@ -190,16 +190,16 @@ async fn has_key(durable: &Durable, policy: &Policy) -> bool {
     }
     if let Some(group) = durable.group() {
         let key = policy.keys.to_offer();
-        // If another node has stored a key first, that one is used. A refused write is detected by
-        // `is_there`.
+        // If another node has stored a key first, that one is used. A rejected write is detected by
+        // `is_available`.
         let _ = group.put(Command::Identity(Change::OfferKey { key: &key }).encode()).await;
     }
     is_there()
 }
 
-/// Removes history that is too old, as long as the node runs. Pauses while the clock is doubted
-/// after a large step. Only the leader sweeps the log, so that the wrong clock of a follower
-/// deletes nothing.
+/// Removes expired history, as long as the node runs. Pauses while a large clock step is
+/// unconfirmed. Only the leader sweeps the log, so that the wrong clock of a follower deletes
+/// nothing.
 pub async fn sweep(durable: Rc<Durable>, epoch: Epoch, retention_days: u32) {
     let mut clock = Clock::new(epoch);
     loop {
@@ -210,7 +210,7 @@ pub async fn sweep(durable: Rc<Durable>, epoch: Epoch, retention_days: u32) {
         if durable.database().is_some() && !epoch.is_doubted() {
             let now_ms = clock.tick().now.unix_ms;
             let before_ms = now_ms.saturating_sub(DAY_MS * u64::from(retention_days));
-            // What is refused now is done the next time.
+            // A rejected sweep is repeated at the next interval.
             let _ = durable.put(Command::SweepHistory { before_ms }.encode()).await;
             continue;
         }

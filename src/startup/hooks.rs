@@ -1,4 +1,4 @@
-//! Starts what runs beside the cores for plugins: the webhook's thread, and reading rules again.
+//! Starts the background work of plugins: the webhook thread and the reloading of rules.
 
 use crate::settings::Settings;
 use nacre_node::audit;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 
-/// Interval of reading the files with rules.
+/// Interval of reloading the rule files.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// The webhook of a node, if it has one: its queue, and the thread that sends.
@@ -51,7 +51,7 @@ impl Webhook {
         }
     }
 
-    /// Waits until the try under way has ended and the other events are kept in a file.
+    /// Waits until the current attempt has ended and the remaining events are saved.
     pub fn stop(self) {
         if let Some((queue, thread)) = self.0 {
             queue.stop();
@@ -60,8 +60,8 @@ impl Webhook {
     }
 }
 
-/// Reads the files with rules, if they are on, now and as long as the node runs. Call it on a core
-/// before the node is ready.
+/// Loads the rule files, if enabled, and keeps reloading them. Call it on a core before the node is
+/// ready.
 pub fn follow_rules(settings: &Settings, limits: &Arc<Limits>) {
     let Some(directory) = &settings.plugins.rules else { return };
     let mut files = Files::new(directory, Arc::clone(limits));

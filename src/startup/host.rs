@@ -1,11 +1,11 @@
-//! Facts about the machine. [`crate::startup::host_check`] judges them.
+//! Detects the capabilities and limits of the host. [`crate::startup::host_check`] validates them.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::fs;
 use std::io;
 use std::os::fd::{FromRawFd, OwnedFd};
 
-/// Facts about this process on this machine.
+/// The capabilities and limits of this process on this host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Host {
     /// The release, as in `uname -r`.
@@ -26,9 +26,9 @@ pub struct Host {
 }
 
 impl Host {
-    /// Reads the facts from the kernel. Also raises the soft limits of open files and locked memory
-    /// to the hard ones. That needs no privilege, and lower limits would only cause connections to
-    /// be refused.
+    /// Queries the kernel. Also raises the soft limits for open files and locked memory to the hard
+    /// limits. That needs no privileges, and lower limits would only cause connections to be
+    /// rejected.
     pub fn ask() -> Host {
         raise(Resource::Nofile);
         raise(Resource::Memlock);

@@ -1,6 +1,6 @@
-//! Judges whether this machine can run the server, and says what to change if not.
+//! Checks whether this host can run the server, and suggests fixes if not.
 //!
-//! Contains no system calls: it turns the facts of [`Host`] into messages, so every case is tested.
+//! Makes no system calls: it turns a [`Host`] into messages, so every case is testable.
 
 use crate::settings::EngineSettings;
 use crate::startup::host::Host;
@@ -19,14 +19,14 @@ pub const KERNEL_MIN: (u32, u32) = (6, 1);
 /// allocated.
 pub const KERNEL_RELEASES: (u32, u32) = (6, 13);
 
-/// Open files needed at least, for listeners, rings, log and HTTP.
+/// Minimum open-files limit, for listeners, rings, the log and HTTP.
 pub const NOFILE_MIN: u64 = 256;
 
-/// With fewer open files there is a warning: a ring holds at most this many connections, and a core
-/// uses at most a few dozen rings.
+/// A lower open-files limit causes a warning: a ring holds at most this many connections, and a
+/// core uses at most a few dozen rings.
 pub const NOFILE_COMFORTABLE: u64 = 4_096;
 
-/// Something that the machine lacks.
+/// A requirement that the host does not meet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Missing {
     pub what: String,
@@ -43,13 +43,13 @@ impl fmt::Display for Missing {
 /// The result of the check.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Verdict {
-    /// Problems that stop the start.
+    /// Problems that prevent startup.
     pub lacks: Vec<Missing>,
     /// Warnings for the log.
     pub warnings: Vec<String>,
 }
 
-/// Judges a machine for a node with this many cores, and selects the engine for its sockets.
+/// Checks the host for a node with `cores` cores, and selects the socket engine.
 pub fn judge(host: &Host, cores: usize, engine: &mut EngineSettings) -> Verdict {
     let mut verdict = Verdict::default();
     match engine.wanted {
@@ -110,7 +110,7 @@ fn lack(what: impl Into<String>, remedy: impl Into<String>) -> Missing {
     Missing { what: what.into(), remedy: remedy.into() }
 }
 
-/// Also `None` if the version cannot be read. Then the test of the ring decides.
+/// Also returns `None` if the version cannot be parsed. The ring probe decides in that case.
 fn kernel(host: &Host) -> Option<Missing> {
     let found = version(&host.kernel)?;
     let (major, minor) = KERNEL_MIN;
@@ -240,7 +240,7 @@ mod tests {
         assert_eq!((engine.kind, engine.why), (Kind::IoUring, None));
     }
 
-    /// A change to a machine, and a part of the reason why io_uring is not used then.
+    /// A change to the host, and a substring of the expected reason for not using io_uring.
     type Case = (fn(&mut Host), &'static str);
 
     #[test]

@@ -123,11 +123,11 @@ pub async fn discover(node: &Node, folder: &Path) -> io::Result<Beginning> {
     }
 }
 
-/// Takes part in the group that was opened. Returns when the node may serve clients.
-/// `has_last_run`: it has loaded the instances of its last run.
+/// Joins the opened group. Returns when the node may serve clients. `has_last_run`: it has loaded
+/// the instances of its previous run.
 ///
 /// # Errors
-/// It must not be a member of this cluster, or its data directory cannot be written.
+/// The node must not be a member of this cluster, or its data directory cannot be written.
 pub async fn join(
     node: &Rc<Node>,
     group: &Group<Replica>,
@@ -178,7 +178,7 @@ async fn step_down_at_stop(node: Rc<Node>, group: Group<Replica>) {
 /// the listed nodes do not have a newer history.
 ///
 /// # Errors
-/// They do.
+/// A listed node has a newer history.
 async fn check_history(node: &Node, group: &Group<Replica>) -> Result<(), Fault> {
     loop {
         let (status, observations) = (group.status(), node.prober.observations());
@@ -234,7 +234,7 @@ async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
 /// Waits until this node is a voter and may serve the replicated state.
 ///
 /// # Errors
-/// It must not be a member of this cluster, or a marker file cannot be removed.
+/// The node must not be a member of this cluster, or a marker file cannot be removed.
 async fn catch_up(node: &Node, group: &Group<Replica>) -> Result<(), Fault> {
     let (began, mut progress) = (now(), Progress::new(node));
     let mut target = None;

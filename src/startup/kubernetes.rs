@@ -52,7 +52,7 @@ impl Kubernetes {
     /// Call it on the Raft core.
     ///
     /// # Errors
-    /// The limit of open files.
+    /// The open-files limit is reached.
     pub fn serve(
         self,
         durable: &Rc<Durable>,

@@ -1,4 +1,4 @@
-//! Starts the threads of authentication. They start before the cores, and end after them.
+//! Starts the authentication threads. They start before the cores and exit after them.
 
 use crate::startup::token_key::{KeyFiles, LOOK_EVERY};
 use nacre_auth::known_passwords::Checker;
@@ -51,8 +51,8 @@ pub fn start(
     Ok(counter)
 }
 
-/// Records the credential baselines, if authentication is on. Does nothing except on the Raft core,
-/// which has `durable`.
+/// Records the credential baselines if authentication is enabled. Does nothing except on the Raft
+/// core, which has `replica`.
 pub fn maintain_baselines(authenticator: &Authenticator, durable: Option<&Rc<Durable>>) {
     let Some(durable) = durable.filter(|_| authenticator.policy().guards_any()) else { return };
     let (authenticator, durable) = (authenticator.clone(), durable.clone());

@@ -1,4 +1,4 @@
-//! Prepares everything that a node needs before its cores start, or says why it cannot start.
+//! Prepares everything that a node needs before its cores start, or reports why it cannot start.
 
 use crate::settings::Settings;
 use crate::startup::data::DataDirectory;
@@ -10,7 +10,7 @@ use nacre_node::telemetry::{log, process};
 use nacre_runtime::process::failure::{Failure, exit};
 use nacre_runtime::process::signals::Signals;
 
-/// Everything that a node needs before its first core.
+/// Everything that a node needs before its first core starts.
 #[derive(Debug)]
 pub struct Ready {
     pub settings: Settings,
@@ -21,11 +21,11 @@ pub struct Ready {
     pub ports: ReservedPorts,
 }
 
-/// Checks the machine, locks the data directory, opens the log, reserves the ports and takes over
-/// the signals.
+/// Checks the host, locks the data directory, initializes logging, reserves the ports and installs
+/// signal handling.
 ///
 /// # Errors
-/// The first problem, and how to solve it.
+/// The first problem found, with a suggested fix.
 pub fn prepare(mut settings: Settings) -> Result<Ready, Failure> {
     process::program_begins();
     let verdict = host_check::judge(&Host::ask(), settings.cores.len(), &mut settings.engine);

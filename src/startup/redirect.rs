@@ -1,4 +1,4 @@
-//! Sends clients to other nodes: to balance them, or because this node cannot serve them well.
+//! Redirects clients to other nodes, to balance the load or because this node is degraded.
 
 use crate::startup::cluster::Node;
 use nacre_node::cluster::balance::{Backoff, surplus};

@@ -1,9 +1,8 @@
-//! Keeps the ephemeral instances of the last run in a file.
+//! Saves the ephemeral instances to a file for the next run.
 //!
-//! After a restart, clients that look for a service often connect before those that provide it.
-//! They are told the instances of the last run until the providers had time to register again, not
-//! an empty list. The file is written without fsync: if it is lost or damaged, the start goes on
-//! without it.
+//! After a restart, consumers often connect before providers. Until the providers have had time to
+//! register again, consumers receive the instances of the previous run instead of an empty list.
+//! The file is written without fsync: if it is lost or corrupt, startup continues without it.
 
 mod file;
 
@@ -25,7 +24,7 @@ use std::pin::pin;
 use std::time::Duration;
 use std::{fs, io};
 
-/// Time after the start within which providers register again.
+/// Time after startup within which providers are expected to register again.
 pub const REDO: Duration = Duration::from_secs(15);
 
 /// Interval of checking whether instances of the last run have expired.
@@ -34,7 +33,7 @@ const EXPIRY_POLL: Duration = Duration::from_millis(250);
 /// Interval of appending changes to the file.
 const WRITE_EVERY: Duration = Duration::from_secs(1);
 
-/// A snapshot is followed by none for this many times its duration.
+/// The pause after a snapshot, as a multiple of the time that it took.
 const SHARE: u32 = 50;
 
 /// Largest snapshot, in bytes. What does not fit is left out.
@@ -43,13 +42,13 @@ const SNAPSHOT_BYTES_MAX: u64 = 256 << 20;
 /// Bytes of changes that may follow a snapshot, or the snapshot's size if that is more.
 const APPENDED_BYTES_MIN: u64 = 256 << 10;
 
-/// Publications that a core loads in one turn.
+/// Publications that a core loads per request.
 const LOAD_BATCH: usize = 2_048;
 
-/// Pause before a request is repeated that a core had no room for.
+/// Delay before retrying a request to a core whose queue was full.
 const AGAIN: Duration = Duration::from_millis(2);
 
-/// The file, and the way to the cores; cheap to clone.
+/// Loads and saves the instances file. Cheap to clone.
 #[derive(Clone)]
 pub struct Remembered {
     path: PathBuf,
@@ -72,8 +71,8 @@ impl Remembered {
         Self { path: data.join(file::NAME), texts, shard_client, map: Map { cores }, metrics }
     }
 
-    /// Shows the instances of the last run. Call it before clients are served. Returns whether
-    /// there are some.
+    /// Restores the instances of the previous run. Call it before clients are served. Returns
+    /// whether there were any.
     pub async fn load(&self) -> bool {
         let (path, texts) = (self.path.clone(), self.texts.clone());
         let read = run_blocking(move || file::read(&path, &texts)).await;
@@ -112,12 +111,12 @@ impl Remembered {
         true
     }
 
-    /// Drops the instances of the last run.
+    /// Removes the instances of the previous run.
     pub async fn forget(&self) {
         self.forget_part(Part::All).await;
     }
 
-    /// Drops them when their clients had time to register again.
+    /// Removes the restored instances once their clients have had time to register again.
     async fn expire(self) {
         let (began, mut departure) = (now(), Departure::LAST_RUN);
         // The first sweep counts the instances, before most of their clients can return.
@@ -162,8 +161,8 @@ impl Remembered {
         left
     }
 
-    /// Writes the file as long as the node runs. If it shows instances of the last run, drops them
-    /// when their clients had time to register again, however long the writing takes.
+    /// Writes the file for as long as the node runs. If `has_restored`, also expires the restored
+    /// instances, independently of how long the writes take.
     pub async fn keep(self, shows_earlier: bool, stop: Stop) {
         if shows_earlier {
             spawn(self.clone().expire()).detach();
@@ -171,9 +170,9 @@ impl Remembered {
         self.save(&stop).await;
     }
 
-    /// Appends the changes every [`WRITE_EVERY`], and when a stop is requested. Writes a snapshot
-    /// instead when the appended changes outgrow the last one, or when some are missing from the
-    /// file.
+    /// Appends the changes every [`WRITE_INTERVAL`], and when a stop is requested. Writes a
+    /// snapshot instead when the appended changes outgrow the last one, or when some are missing
+    /// from the file.
     async fn save(&self, stop: &Stop) {
         let (mut hold, mut is_stopping) = (Some(stop.hold()), false);
         let mut asked = pin!(stop.asked(usize::from(self.map.cores) - 1));
@@ -241,8 +240,8 @@ impl Remembered {
         Ok(Some(written))
     }
 
-    /// Replaces the file with what clients publish now, those of other nodes too: all may restart
-    /// together. Returns its size.
+    /// Replaces the file with all current publications, including those of other nodes, because all
+    /// nodes may restart together. Returns the file size.
     async fn snapshot(&self) -> io::Result<u64> {
         let (path, part) = (self.path.clone(), self.path.with_extension("part"));
         let written = self.write_snapshot(&part).await;

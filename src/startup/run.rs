@@ -49,13 +49,13 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::sync::{Arc, Barrier};
 use std::time::Duration;
 
-/// Interval of looking for signals while the cores start.
+/// Interval of polling for signals while the cores start.
 const SIGNALS_EVERY: Duration = Duration::from_millis(50);
 
 /// Runs the node until a stop was requested and all cores have ended.
 ///
 /// # Errors
-/// A core could not start, or ended by itself.
+/// A core failed to start, or exited unexpectedly.
 pub fn run(ready: Ready) -> Result<(), Failure> {
     ai::install(&ready.settings);
     run_cores(ready)
@@ -132,7 +132,7 @@ fn run_cores(ready: Ready) -> Result<(), Failure> {
     shared.halt.failure().or(why).map_or_else(|| outcome(ended, ending), Err)
 }
 
-/// The stop signal, and the channels between this many cores.
+/// Creates the stop signal and the channels between the cores.
 fn signalling(cores: usize) -> Result<(Stop, Vec<core::ChannelPort>), Failure> {
     let made = Stop::new(cores).and_then(|stop| Ok((stop, core::channels(cores)?)));
     made.map_err(|error| failed("cannot create an eventfd", &error))
@@ -163,7 +163,7 @@ fn failed(what: &str, error: &dyn std::fmt::Display) -> Failure {
     Failure::new(exit::FAILED, format!("{what}: {error}"))
 }
 
-/// Starts the threads that talk to what is outside.
+/// Starts the threads that talk to external systems: the webhook and the Kubernetes sync.
 fn outside(
     settings: &Settings,
     tables: &Arc<Tables>,
@@ -177,7 +177,7 @@ fn outside(
     Ok((webhook, kubernetes))
 }
 
-/// How a node that had started ended.
+/// The exit result of a node that started successfully.
 fn outcome(ended: Result<(), String>, ending: Ending) -> Result<(), Failure> {
     match (ended, ending) {
         (Ok(()), Ending::Asked) => Ok(()),
@@ -186,7 +186,7 @@ fn outcome(ended: Result<(), String>, ending: Ending) -> Result<(), Failure> {
     }
 }
 
-/// What the gRPC port and the HTTP ports need for TLS; `None` for those that speak in the clear.
+/// The TLS state of the gRPC port and of the HTTP ports; `None` for plaintext ports.
 fn tls_ports(settings: &Settings) -> Result<[Option<Arc<tls::Port>>; 2], Failure> {
     let port = |name, certificates: &Option<Certificates>| {
         let Some(certificates) = certificates else { return Ok(None) };
@@ -198,7 +198,7 @@ fn tls_ports(settings: &Settings) -> Result<[Option<Arc<tls::Port>>; 2], Failure
     Ok([port("grpc", &settings.tls.grpc)?, port("http", &settings.tls.http)?])
 }
 
-/// Listens on the port for other nodes, if there are any.
+/// Opens the peer listeners, if the node is part of a cluster.
 fn peer_port(settings: &Settings) -> Result<Vec<TcpListener>, Failure> {
     ports::PEER.open(settings.cluster.as_ref().map_or(&[], |cluster| &cluster.listen))
 }
@@ -210,7 +210,7 @@ fn node(settings: &Settings) -> Node {
     Node::new(settings.cores.len() as u16, &own_ip, connections_max, transport.reflection)
 }
 
-/// Names and limits that the metrics need from other modules and from the settings.
+/// Builds the metrics configuration from the settings and other modules.
 fn counted(
     settings: &Settings,
     tls: &[Option<Arc<tls::Port>>],
@@ -247,8 +247,9 @@ fn passwords(
     passwords::start(files, policy, tables, epoch)
 }
 
-/// The number of cores that have started, or the first error. After an error the others are not
-/// waited for. A signal meanwhile requests a stop: a node may wait for other members for hours.
+/// Waits for the cores to start. Returns how many started, and the first error, after which it
+/// stops waiting. A signal during the wait requests a stop, because a node may wait for other
+/// members for hours.
 fn first_words(
     starts: &Receiver<Result<(), Failure>>,
     signals: &Signals,
@@ -331,7 +332,7 @@ fn join(threads: Vec<Thread>) -> Result<(), String> {
     ended
 }
 
-/// If the operators' socket cannot be opened, the node still serves clients.
+/// If the admin socket cannot be opened, the node still serves clients.
 fn open_socket(data: &Path) -> Option<UnixListener> {
     let opened = socket::open(data);
     opened

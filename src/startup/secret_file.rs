@@ -1,5 +1,4 @@
-//! Reads the file with the cluster's secret again while the node runs, so that the secret can be
-//! changed without a stop.
+//! Reloads the cluster secret file at runtime, so that the secret can be rotated without a restart.
 
 use crate::settings::read_secret;
 use nacre_node::cluster::{CurrentSecret, Secret};
@@ -9,7 +8,7 @@ use std::path::PathBuf;
 pub struct SecretFile {
     path: Option<PathBuf>,
     secret: CurrentSecret,
-    /// Why it could not be read last time, so that each reason is logged once.
+    /// The last read error, so that each distinct error is logged once.
     refused: Option<String>,
 }
 
@@ -19,7 +18,7 @@ impl SecretFile {
         Self { path, secret, refused: None }
     }
 
-    /// Uses the secret that is in the file now. A file that holds none changes nothing.
+    /// Reloads the secret. Keeps the current one if the file has no valid secret.
     pub async fn look(&mut self) {
         let Some(path) = self.path.clone() else { return };
         let read = run_blocking(move || read_secret(&path)).await;

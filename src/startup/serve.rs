@@ -46,13 +46,13 @@ const GAUGES_EVERY: Duration = Duration::from_millis(100);
 /// Interval of checking whether the first administrator exists.
 const FIRST_LOOK_EVERY: Duration = Duration::from_millis(200);
 
-/// What belongs to a single core.
+/// The resources that a single core owns.
 pub(super) struct CoreResources {
     pub core: usize,
     pub port: ChannelPort,
     /// The storage threads, only for the Raft core.
     pub disk: Option<Stores>,
-    /// The operators' socket, only for the Raft core.
+    /// The admin socket, only for the Raft core.
     pub socket: Option<UnixListener>,
     /// Listeners of the console's own port, only for the first core.
     pub console: Vec<TcpListener>,
@@ -155,7 +155,8 @@ fn with_apis(
     listeners.into_iter().zip(apis).chain(of_console).collect()
 }
 
-/// Keeps deadlines and gauges of a core's HTTP connections, and passes on that the node stops.
+/// Spawns a core's background tasks: HTTP deadlines, HTTP gauges, and the reaction to a stop
+/// request.
 fn look_after(
     server: &Server,
     api: &Api,
@@ -196,7 +197,7 @@ fn shed_streams(shared: &Shared, shed: impl Fn(Refused) + 'static) {
     }
 }
 
-/// Answers the calls of generated gRPC clients on this core.
+/// Registers the typed gRPC API on this core.
 fn offer_typed_api(turn: &Turn, shared: &Shared) {
     let typed = TypedApi {
         shard_client: turn.core_state.shard_client.clone(),
@@ -219,7 +220,7 @@ fn offer_typed_api(turn: &Turn, shared: &Shared) {
     turn.core_state.task_calls.add_handler(typed_api::FIRST, Rc::new(typed));
 }
 
-/// Answers proxies, gRPC clients without one, and istiod on this core.
+/// Registers the xDS service on this core, for proxies, proxyless gRPC clients and istiod.
 #[cfg(feature = "xds")]
 fn offer_xds(turn: &Turn, shared: &Shared, core: usize) {
     if !shared.settings.serves(nacre_shards::config::function_mode::Module::Naming) {
@@ -309,8 +310,8 @@ fn serve_operators(
     .detach();
 }
 
-/// Replays the log, while the cores answer that the node is starting. Then starts the maintenance
-/// of the store.
+/// Replays the log, while the cores respond that the node is starting. Then starts the store's
+/// maintenance tasks.
 async fn open_store(
     disk: Stores,
     (peers, shard_client, api): (Vec<TcpListener>, ShardClient, Api),
@@ -381,7 +382,7 @@ async fn open_store(
     Ok(())
 }
 
-/// Creates the core's loop, opens its gRPC ports, and returns its HTTP listeners. Passes both
+/// Creates the core's reactor, opens its gRPC ports, and returns its HTTP listeners. Waits at both
 /// barriers even after an error, because the other cores wait for it there.
 fn open_all(
     core: usize,
@@ -418,8 +419,8 @@ fn open_all(
     opened.and_then(|made| if all_open { Ok(made) } else { Err("another core failed".to_owned()) })
 }
 
-/// While there is no administrator, allows to create the first one with a one-time token. Deletes
-/// the token afterwards.
+/// While there is no administrator, offers a one-time token for creating the first one. Deletes the
+/// token afterwards.
 async fn offer_first_token(first: &FirstToken, policy: &Policy, tables: &Tables) {
     let has_one = || tables.identities().now().has_administrator();
     if policy.guards_any() && policy.has_local_users() && !has_one() {

@@ -1,4 +1,4 @@
-//! What the cores of a running node share.
+//! State shared by the cores of a running node.
 
 use crate::settings::Settings;
 use crate::startup::consistency::Halt;
@@ -35,7 +35,7 @@ pub(super) struct Shared {
     pub tables: Arc<Tables>,
     pub policy: Arc<Policy>,
     pub passwords: worker::Counter,
-    /// Of all cores.
+    /// One waker per core.
     pub core_wakers: Arc<[Arc<CoreWaker>]>,
     pub webhook: Option<Arc<Queue>>,
     pub halt: Halt,
@@ -43,15 +43,15 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    /// The node takes clients from now on.
+    /// Marks the node as ready for clients.
     pub fn up(&self) {
         self.redo.begin();
         self.readiness.set(State::Up);
     }
 }
 
-/// A barrier that all cores pass twice at the start: they open their ports when every core was
-/// created, and serve when every port is open.
+/// A barrier at which all cores wait twice during startup: they open their ports once every core
+/// has been created, and serve once every port is open.
 #[derive(Debug)]
 pub(super) struct Gate {
     pub all: Barrier,

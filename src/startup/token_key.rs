@@ -1,5 +1,5 @@
-//! Signing keys of tokens and their files: watches the properties file for a changed key, and
-//! copies the replicated key to a file of this node.
+//! Token signing key files: watches the properties file for a changed key, and copies the
+//! replicated key to a local file.
 //!
 //! Runs on the password thread, for which no core waits, so a slow file system can only delay
 //! logins.
@@ -76,7 +76,7 @@ impl KeyFiles {
         Self { keys, tables, properties, own, texts, written, clock, next_ms: 0 }
     }
 
-    /// Checks the files if [`LOOK_EVERY`] has passed.
+    /// Checks the files if [`CHECK_INTERVAL`] has passed.
     pub fn look(&mut self) {
         let now_ms = self.clock.tick().now.tick_ms;
         if now_ms < self.next_ms {

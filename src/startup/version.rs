@@ -1,4 +1,4 @@
-//! What this binary is: its version, the commit it was built from, and the formats it writes.
+//! Build information: the version, the commit, and the file formats that this binary writes.
 
 use nacre_storage::raft::store::{log_file, redb_file};
 use std::fmt;
@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 /// The commit of a release build; `unknown` for other builds, and without the repository's history.
 pub const BUILD: &str = env!("COMMIT_BUILT");
 
-/// The formats of the store's two files. An older binary refuses a newer format.
+/// The formats of the store's two files. An older binary rejects a newer format.
 #[derive(Debug, Clone, Copy)]
 pub struct Formats;
 

@@ -14,7 +14,7 @@ use std::path::Path;
 /// The file's name in the data directory.
 pub const NAME: &str = "instances";
 
-/// Begins the file; its last character is the version of its format.
+/// The file header. Its last digit is the format version.
 const HEADER: &[u8] = b"nacre instances 1\n";
 
 /// The length and the checksum before each payload.
