@@ -1,7 +1,7 @@
-//! Encryption of what is on the disk: a data key, which encrypts the files, and a key service,
-//! whose key encrypts the data key and never leaves it.
+//! Encryption at rest with envelope encryption: a data key encrypts the files, and is itself
+//! encrypted with a key that never leaves the key service.
 //!
-//! Nothing of this is used unless the operator names a key service.
+//! Used only if the operator configures a key service.
 
 mod data_key;
 mod envelope;
@@ -14,7 +14,7 @@ pub use small_files::SmallFileCipher;
 use std::fmt;
 use std::sync::Arc;
 
-/// The key of a data directory, and where it is kept.
+/// The data key of a data directory, and its encrypted form.
 #[derive(Clone)]
 pub struct Vault {
     pub key: Arc<DataKey>,

@@ -21,10 +21,10 @@ pub mod store;
 pub mod timing;
 pub mod types;
 
-/// Folder of the Raft files, below the data directory.
+/// Directory of the Raft files, inside the data directory.
 pub const FOLDER: &str = "raft";
 
-/// Whether the folder holds no data yet.
+/// Whether the directory contains no data yet.
 pub fn is_new(folder: &std::path::Path) -> bool {
     store::FILES.iter().all(|name| !folder.join(name).exists())
 }

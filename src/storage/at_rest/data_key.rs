@@ -1,4 +1,5 @@
-//! The key that encrypts files: those that are written in place by sectors, and small ones whole.
+//! The data key. It encrypts files that are updated in place sector by sector, and small files as a
+//! whole.
 
 use aes::Aes256;
 use aes::cipher::KeyInit;
@@ -9,19 +10,19 @@ use std::fmt;
 use std::io;
 use xts_mode::{Xts128, get_tweak_default};
 
-/// Files are encrypted in sectors of this size. Disks write none of them in part.
+/// Files are encrypted in sectors of this size. Disks write a sector atomically.
 pub const SECTOR_BYTES: usize = 512;
 
-/// Bytes of the key: two of AES-256.
+/// Key length in bytes: two AES-256 keys.
 const KEY_BYTES: usize = 64;
 
-/// What an encrypted text is longer by.
+/// Bytes that [`DataKey::seal`] adds to the plaintext.
 pub const SEAL_BYTES: usize = NONCE_LEN + 16;
 
-/// Separates the key of whole texts from that of sectors.
+/// Domain separator for deriving the AEAD key from the sector key.
 const TEXTS: &[u8] = b"nacre: texts";
 
-/// `Debug` hides it.
+/// The `Debug` output omits the key.
 pub struct DataKey {
     bytes: [u8; KEY_BYTES],
     sectors: Xts128<Aes256>,
@@ -36,7 +37,7 @@ impl fmt::Debug for DataKey {
 
 impl DataKey {
     /// # Errors
-    /// The operating system gives no random bytes.
+    /// The system's random number generator fails.
     pub fn random() -> io::Result<Self> {
         let mut bytes = [0; KEY_BYTES];
         SystemRandom::new()
@@ -45,7 +46,7 @@ impl DataKey {
         Ok(Self::of(bytes))
     }
 
-    /// `None` if the bytes are no key.
+    /// `None` if the length is wrong.
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         Some(Self::of(bytes.try_into().ok()?))
     }
@@ -59,17 +60,17 @@ impl DataKey {
         Self { bytes, sectors, texts: LessSafeKey::new(texts) }
     }
 
-    /// The key itself, for the service that encrypts it.
+    /// The raw key, for encryption by the key service.
     pub fn bytes(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// Encrypts whole sectors, of which the first is the one with this number in its file.
+    /// Encrypts whole sectors. `first` is the number of the first one in its file.
     pub fn encrypt_sectors(&self, first: u64, sectors: &mut [u8]) {
         self.sectors.encrypt_area(sectors, SECTOR_BYTES, first.into(), get_tweak_default);
     }
 
-    /// Decrypts whole sectors. One of zeros alone was never written, and stays.
+    /// Decrypts whole sectors. An all-zero sector was never written and is left unchanged.
     pub fn decrypt_sectors(&self, first: u64, sectors: &mut [u8]) {
         for (number, sector) in (first..).zip(sectors.chunks_exact_mut(SECTOR_BYTES)) {
             if sector.iter().any(|byte| *byte != 0) {
@@ -78,11 +79,11 @@ impl DataKey {
         }
     }
 
-    /// Encrypts a text so that a change is noticed. `about` says what it is, and must be the same
-    /// when it is opened.
+    /// Encrypts and authenticates `plaintext`. The associated data `aad` must be the same when it
+    /// is opened.
     ///
     /// # Errors
-    /// The operating system gives no random bytes.
+    /// The system's random number generator fails.
     pub fn seal(&self, about: &[u8], text: &[u8]) -> io::Result<Vec<u8>> {
         let mut nonce = [0; NONCE_LEN];
         SystemRandom::new()
@@ -99,7 +100,7 @@ impl DataKey {
         Ok([&nonce[..], &sealed].concat())
     }
 
-    /// Decrypts what [`DataKey::seal`] has made. `None` if it was changed, or made with another
+    /// Decrypts the output of [`DataKey::seal`]. `None` if it was modified, or sealed with another
     /// key.
     pub fn open(&self, about: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
         let (nonce, sealed) = sealed.split_first_chunk::<NONCE_LEN>()?;
@@ -120,7 +121,7 @@ mod tests {
         (0..hex.len()).step_by(2).map(digits).collect()
     }
 
-    /// Written by another implementation. Texts that are on disks have this form.
+    /// The vector comes from another implementation. Existing files use this format.
     #[test]
     fn a_text_of_before_is_read() {
         let key = DataKey::parse(&(0..64).collect::<Vec<u8>>()).unwrap();

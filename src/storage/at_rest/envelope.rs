@@ -1,4 +1,5 @@
-//! The data key as it is on the disk: encrypted, with what its key service needs to decrypt it.
+//! The stored form of the data key: its ciphertext, and the metadata that the key service needs to
+//! decrypt it.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -8,13 +9,13 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The file's name, beside the files that its key encrypts.
+/// The file name. The file is next to those that its key encrypts.
 pub const FILE: &str = "data.key";
 
-/// Format version; others are refused.
+/// Format version; others are rejected.
 const FORMAT: u32 = 1;
 
-/// Bytes in Base64.
+/// Bytes that are serialized as Base64.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Encoded(pub Vec<u8>);
 
@@ -37,10 +38,10 @@ pub struct Envelope {
     pub format: u32,
     /// The socket of the key service.
     pub kms: PathBuf,
-    /// The service's key that has encrypted it.
+    /// The id of the service's key that encrypted it.
     pub key_id: String,
     pub ciphertext: Encoded,
-    /// What the service wants to see again with it.
+    /// Metadata that must be passed back to the service for decryption.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, Encoded>,
 }
@@ -57,10 +58,10 @@ impl Envelope {
         Self { format: FORMAT, kms, key_id, ciphertext, annotations }
     }
 
-    /// Reads that of a folder; `None` if there is none.
+    /// Reads the envelope of a directory; `None` if there is none.
     ///
     /// # Errors
-    /// It cannot be read, or a newer version has written it.
+    /// The file cannot be read, or was written by a newer version.
     pub fn read(folder: &Path) -> io::Result<Option<Self>> {
         let path = folder.join(FILE);
         let wrong = |why: String| io::Error::other(format!("{}: {why}", path.display()));
@@ -77,7 +78,7 @@ impl Envelope {
         Ok(Some(envelope))
     }
 
-    /// Writes it, in place of the one before: the folder has one of them at any time.
+    /// Atomically replaces the directory's envelope.
     ///
     /// # Errors
     /// Disk errors.

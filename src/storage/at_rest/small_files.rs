@@ -4,10 +4,10 @@ use super::DataKey;
 use std::io;
 use std::sync::Arc;
 
-/// Begins an encrypted file or piece; its last character is the version of the format.
+/// The header of an encrypted file or chunk. Its last digit is the format version.
 const SEALED: &[u8] = b"nacre sealed 1\n";
 
-/// How small files are written: encrypted, if the data directory has a key.
+/// Encrypts small files, if the data directory has a key.
 #[derive(Debug, Clone, Default)]
 pub struct SmallFileCipher(Option<Arc<DataKey>>);
 
@@ -16,10 +16,11 @@ impl SmallFileCipher {
         Self(key)
     }
 
-    /// The bytes for the disk. `about` is the same for all that may take each other's place.
+    /// Returns the bytes to write to disk. `aad` must be the same for all contents that may replace
+    /// each other.
     ///
     /// # Errors
-    /// The operating system gives no random bytes.
+    /// The system's random number generator fails.
     pub fn sealed(&self, about: &str, text: Vec<u8>) -> io::Result<Vec<u8>> {
         match &self.0 {
             Some(key) => Ok([SEALED, &key.seal(about.as_bytes(), &text)?].concat()),
@@ -27,17 +28,17 @@ impl SmallFileCipher {
         }
     }
 
-    /// The text of bytes from the disk. What was written without a key is taken as it is.
+    /// Decrypts bytes read from disk. Data that was written without a key is returned unchanged.
     ///
     /// # Errors
-    /// It was changed, or encrypted with another key.
+    /// The data was modified, or encrypted with another key.
     pub fn opened(&self, about: &str, bytes: Vec<u8>) -> io::Result<Vec<u8>> {
         let Some(sealed) = bytes.strip_prefix(SEALED) else { return Ok(bytes) };
         let opened = self.0.as_ref().and_then(|key| key.open(about.as_bytes(), sealed));
         opened.ok_or_else(|| io::Error::other("cannot decrypt with this node's data key"))
     }
 
-    /// Whether these bytes should be written again because they are in plain text.
+    /// Whether these bytes are plaintext and should be rewritten encrypted.
     pub fn must_seal(&self, bytes: &[u8]) -> bool {
         self.0.is_some() && !bytes.starts_with(SEALED)
     }

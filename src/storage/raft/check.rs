@@ -1,4 +1,5 @@
-//! Checks the files of a stopped node without changing them: reports their contents and all damage.
+//! Checks the files of a stopped node without modifying them, and reports their contents and any
+//! corruption.
 
 use super::DecodeError;
 use super::encoding::{Stored, Totals, put_log_id, put_stored_membership, unpack};
@@ -15,7 +16,8 @@ use std::fmt;
 use std::hash::Hasher;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-/// Findings in one file before the check of it stops: one damaged page means many damaged records.
+/// The check of a file stops after this many findings, because one corrupt page means many corrupt
+/// records.
 const FINDINGS_MAX: usize = 20;
 
 thread_local! {

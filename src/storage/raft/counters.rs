@@ -39,7 +39,7 @@ macro_rules! counters {
 }
 
 counters! {
-    /// Commands proposed, refused or not.
+    /// Commands proposed, including rejected ones.
     proposals,
     /// Commands committed and applied on this node, proposed by any member.
     commands,
@@ -63,25 +63,25 @@ counters! {
     checkpoint_last_us,
     /// Microseconds all checkpoints took.
     checkpoint_us,
-    /// Commands that wait to be written now.
+    /// Commands currently waiting to be written.
     queue_items,
-    /// Bytes of commands that wait to be written now.
+    /// Bytes of the commands currently waiting to be written.
     queue_bytes,
-    /// Refused because the queue was full.
+    /// Rejected because the queue was full.
     refused_full,
-    /// Refused because the disk is full.
+    /// Rejected because the disk is full.
     refused_read_only,
-    /// Refused because of a disk error, until a restart.
+    /// Rejected because of a disk error, until a restart.
     refused_latched,
-    /// Refused because there is no known leader, or it is another member.
+    /// Rejected because there is no known leader, or it is another member.
     refused_no_leader,
-    /// Refused because the log is being replayed or the group is stopping.
+    /// Rejected because the log is being replayed or the group is stopping.
     refused_starting,
-    /// Refused because the command is larger than the limit.
+    /// Rejected because the command is larger than the limit.
     refused_too_large,
-    /// Answered "may or may not be applied": storage or leadership was lost during the write.
+    /// Writes with an unknown outcome: storage or leadership was lost during the write.
     interrupted,
-    /// 1 while writes are refused because the disk is full; should raise an alarm.
+    /// 1 while writes are rejected because the disk is full; should raise an alarm.
     read_only,
     /// 1 after a failed fsync, until a restart; should raise an alarm.
     latched,

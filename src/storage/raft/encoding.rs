@@ -12,7 +12,7 @@ use openraft::impls::{BasicNode, leader_id_std};
 use openraft::vote::RaftVote;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Version of a batch's encoding. Other versions are refused.
+/// Version of the batch encoding. Other versions are rejected.
 const BATCH_VERSION: u8 = 1;
 
 /// Version of a batch that raises the cluster version; the layout is the same. Releases of cluster
@@ -151,7 +151,7 @@ impl Stored {
         self.len().div_ceil(PART_BYTES)
     }
 
-    /// Always false: an entry has a head.
+    /// Always false: an entry has a header.
     pub fn is_empty(&self) -> bool {
         false
     }
@@ -219,7 +219,7 @@ impl Stored {
     /// Reads an entry that another member sent. It shares the memory of `bytes`.
     ///
     /// # Errors
-    /// It is cut off, or its checksum is wrong.
+    /// It is truncated, or its checksum is wrong.
     pub fn take_sent(bytes: &mut Bytes) -> Result<Self, DecodeError> {
         let cut = |_| DecodeError::Truncated("log entry");
         let index = bytes.try_get_u64_le().map_err(cut)?;
@@ -388,7 +388,7 @@ pub fn put_log_id(into: &mut Vec<u8>, id: Option<&LogId>) {
 /// Decodes an optional log id.
 ///
 /// # Errors
-/// The bytes are cut off.
+/// The input is truncated.
 pub fn take_log_id(bytes: &mut Bytes) -> Result<Option<LogId>, DecodeError> {
     let cut = |_| DecodeError::Truncated("log id");
     if bytes.try_get_u8().map_err(cut)? == 0 {
@@ -422,7 +422,7 @@ pub fn put_membership(membership: &Membership) -> Bytes {
 /// Decodes the members.
 ///
 /// # Errors
-/// The bytes are cut off, or a voter has no address.
+/// The input is truncated, or a voter has no address.
 pub fn take_membership(bytes: &mut Bytes) -> Result<Membership, DecodeError> {
     let cut = |_| DecodeError::Truncated("membership");
     let mut configs = Vec::new();
@@ -468,7 +468,7 @@ pub fn take_stored_membership(mut bytes: Bytes) -> Result<StoredMembership, Deco
     Ok(StoredMembership::new(id, take_membership(&mut bytes)?))
 }
 
-/// The checksum of a record, over its family, the length of its key, key and value.
+/// The checksum of a record, over its table, key length, key and value.
 pub fn record_checksum(table: Table, key: &[u8], value: &[u8]) -> u32 {
     let mut head = [0; 5];
     head[0] = table as u8;
@@ -477,17 +477,17 @@ pub fn record_checksum(table: Table, key: &[u8], value: &[u8]) -> u32 {
     crc32c::crc32c_append(crc, value)
 }
 
-/// The family ([`Table`]) of a record, from the first byte of its key.
+/// The [`Table`] of a record, from the first byte of its key.
 pub fn table(byte: u8) -> Option<Table> {
     Table::ALL.into_iter().find(|table| *table as u8 == byte)
 }
 
-/// The number of records of each family, and a checksum over them that does not depend on their
-/// order. The totals stored with a checkpoint are compared with those of the records that are read.
+/// The number of records in each table, and an order-independent checksum over them. The totals
+/// stored with a checkpoint are compared with those of the records that are read.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Totals(pub BTreeMap<u8, Total>);
 
-/// The totals of one family.
+/// The totals of one table.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Total {
     pub count: u64,
@@ -512,14 +512,14 @@ impl Totals {
         }
     }
 
-    /// The totals of the families that are loaded at the start.
+    /// The totals of the tables that are loaded at startup.
     pub fn loaded(&self) -> Self {
         let mut loaded = self.clone();
         loaded.0.remove(&(Table::DISK_ONLY as u8));
         loaded
     }
 
-    /// The number of records in all families.
+    /// The number of records in all tables.
     pub fn count(&self) -> u64 {
         self.0.values().fold(0, |sum, total| sum.saturating_add(total.count))
     }
@@ -538,7 +538,7 @@ impl Totals {
     /// Decodes the totals.
     ///
     /// # Errors
-    /// The bytes are cut off.
+    /// The input is truncated.
     pub fn take(mut bytes: Bytes) -> Result<Self, DecodeError> {
         let cut = |_| DecodeError::Truncated("table summary");
         let mut totals = BTreeMap::new();
@@ -561,7 +561,7 @@ fn spread(checksum: u32, value_bytes: usize) -> u64 {
     mixed ^ (mixed >> 31)
 }
 
-/// Encodes one piece of a snapshot: a checksum, then records with their lengths.
+/// Encodes one snapshot chunk: a checksum, then records with their lengths.
 pub fn put_chunk<'a>(records: impl Iterator<Item = (u8, &'a [u8], &'a [u8])>) -> Bytes {
     let mut bytes = BytesMut::new();
     bytes.put_u32_le(0);
@@ -577,10 +577,10 @@ pub fn put_chunk<'a>(records: impl Iterator<Item = (u8, &'a [u8], &'a [u8])>) ->
     bytes.freeze()
 }
 
-/// Decodes the records of a piece. They share its memory.
+/// Decodes the records of a chunk. They share its memory.
 ///
 /// # Errors
-/// The checksum is wrong, or a family is unknown.
+/// The checksum is wrong, or a table is unknown.
 pub fn take_chunk(mut bytes: Bytes) -> Result<Vec<Record>, DecodeError> {
     let cut = |_| DecodeError::Truncated("snapshot chunk");
     let checksum = bytes.try_get_u32_le().map_err(cut)?;

@@ -1,14 +1,14 @@
-//! Errors of the storage, by their consequence.
+//! Storage errors, classified by their consequence.
 
 use std::fmt;
 use std::io;
 
-/// Why a storage operation failed. Each text is a sentence for an operator.
+/// Why a storage operation failed. Each message is a sentence for an operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fault {
-    /// The disk is full: writes are refused until there is space, then they are accepted again.
+    /// The disk is full: writes are rejected until there is space again.
     Full(String),
-    /// The disk lost data or may have: writes are refused until a restart, because a retry could
+    /// The disk lost data or may have: writes are rejected until a restart, because a retry could
     /// falsely succeed.
     Latched(String),
     /// The data on the disk is invalid or belongs to another node: the node does not start.
@@ -28,7 +28,7 @@ impl Fault {
         ))
     }
 
-    /// The text for the operator.
+    /// The message for the operator.
     pub fn text(&self) -> &str {
         match self {
             Fault::Full(text)

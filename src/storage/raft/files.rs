@@ -181,7 +181,7 @@ impl Files for Folder {
 pub struct ReadOnlyFolder(Arc<dyn Files>);
 
 impl ReadOnlyFolder {
-    /// Over existing files, which are only read.
+    /// Wraps existing files, which are only read.
     pub fn new(files: Arc<dyn Files>) -> Self {
         Self(files)
     }

@@ -18,13 +18,13 @@ use openraft::vote::RaftVote;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// What is restored, except for the snapshot pieces.
+/// The data to restore, except for the snapshot chunks.
 #[derive(Debug, Clone)]
 pub struct Seed {
     /// Term and index of the last entry that the backup contains.
     pub term: u64,
     pub index: u64,
-    /// Compared with the contents of the pieces before the restore is committed.
+    /// Compared with the contents of the chunks before the restore is committed.
     pub totals: Totals,
     /// Address at which other members will reach this one.
     pub address: String,
@@ -33,8 +33,8 @@ pub struct Seed {
 /// Creates both files in an empty directory. Blocks, so only for a process that serves no clients.
 ///
 /// # Errors
-/// Disk errors; a piece that cannot be read or is incomplete; contents that differ from `totals`.
-/// Unfinished files may be left in the directory then.
+/// Disk errors; an unreadable or incomplete chunk; contents that differ from `totals`. Unfinished
+/// files may then be left in the directory.
 pub fn create(
     place: Arc<dyn Files>,
     seed: Seed,

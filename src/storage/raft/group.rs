@@ -1,5 +1,5 @@
-//! The public interface of the Raft group: commands are proposed, and answered when a majority has
-//! them on disk and this node has applied them.
+//! The public interface of the Raft group. A proposed command completes when a majority has it on
+//! disk and this node has applied it.
 //!
 //! Commands that arrive while an entry is being written form the next entry, so they share one
 //! fsync and openraft's cost for an entry.
@@ -52,21 +52,22 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// Settings of an operator.
+/// The group's configuration.
 #[derive(Debug, Clone)]
 pub struct Settings {
     /// Address at which other members reach this one.
     pub address: String,
-    /// `nacre.store.reserve-bytes`: with less free space than this, writes are refused.
+    /// `nacre.store.reserve-bytes`: writes are rejected when free space is below this.
     pub reserve_bytes: u64,
-    /// The memory limit of the node. A start reads the whole log, so it bounds what is kept.
+    /// The node's memory limit. Startup reads the whole log, so this bounds how much of it is
+    /// retained.
     pub memory_limit: u64,
-    /// The folder for temporary files, and how they are written.
+    /// The directory for temporary files, and their cipher.
     pub folder: PathBuf,
     pub texts: SmallFileCipher,
     /// Carries requests to the other members.
     pub transport: Rc<dyn Transport>,
-    /// How an empty data directory begins.
+    /// How an empty data directory is initialized.
     pub beginning: Beginning,
     /// The configured member list: addresses that may join without an invitation. Empty if the node
     /// runs alone.
@@ -79,7 +80,7 @@ pub struct Settings {
     pub applies_whole_log: bool,
 }
 
-/// What a data directory without a log becomes.
+/// How a data directory without a log is initialized.
 #[derive(Debug, Clone, Copy)]
 pub enum Beginning {
     /// A standalone node with new ids.
@@ -157,13 +158,14 @@ impl<M: Machine> Group<M> {
     /// on the Raft core.
     ///
     /// # Errors
-    /// Disk errors; contents that are damaged or belong to another node. Nothing was changed then.
+    /// Disk errors; contents that are corrupt or belong to another node. Nothing is modified in
+    /// that case.
     pub async fn open(disk: Disk, settings: Settings, machine: M) -> Result<Self, Fault> {
         let store = Store::new(disk).map_err(lacking)?;
         match Self::open_on(&store, settings, machine).await {
             Ok(group) => Ok(group),
             Err(fault) => {
-                // Close the files in order, so that this fault does not cause another one.
+                // Close the files in order, so that this error does not cause another one.
                 let _ = store.log(|file| file.close()).await;
                 let _ = store.state(|file| file.close()).await;
                 store.close();
@@ -248,8 +250,8 @@ impl<M: Machine> Group<M> {
         Ok(Self(inner))
     }
 
-    /// Proposes a command. `answer` is called exactly once, on this core, possibly before this
-    /// returns. Returns at once: the work is done by the group's own tasks.
+    /// Proposes a command. `on_result` is called exactly once, on this core, possibly before this
+    /// returns. Returns immediately: the group's own tasks do the work.
     pub fn propose(
         &self,
         command: Bytes,
@@ -258,7 +260,7 @@ impl<M: Machine> Group<M> {
         self.0.propose(command, Box::new(answer));
     }
 
-    /// Proposes a command and waits for the answer.
+    /// Proposes a command and waits for its result.
     ///
     /// # Errors
     /// Why the command was not applied, or may not have been.
@@ -271,13 +273,13 @@ impl<M: Machine> Group<M> {
         outcome.await.unwrap_or(Err(ProposeError::Stopped))
     }
 
-    /// Calls `look` with the machine, as of the last applied command (settled or not).
+    /// Calls `inspect` with the machine, as of the last applied command (published or not).
     pub fn with<T>(&self, look: impl FnOnce(&mut M) -> T) -> T {
         self.0.applied.with(look)
     }
 
-    /// Reads records of one family ([`Table`]) as of the last applied command, in the order of
-    /// `keys`. `read` converts each of them, on this core or on the storage thread.
+    /// Reads records of one [`Table`] as of the last applied command, in the order of `keys`.
+    /// `read` converts each of them, on this core or on the storage thread.
     ///
     /// # Errors
     /// Disk errors, or the error that `read` returns.
@@ -295,8 +297,8 @@ impl<M: Machine> Group<M> {
         self.0.identity
     }
 
-    /// Whether the group has voters beside this node, as the log has it. Alone, this node may not
-    /// have applied that yet.
+    /// Whether the log has voters other than this node. Without them, this node may not have
+    /// applied that membership yet.
     ///
     /// # Errors
     /// Disk errors.
@@ -324,7 +326,7 @@ impl<M: Machine> Group<M> {
     }
 
     /// Copies the state, including everything applied before this call. Writes a checkpoint if the
-    /// last one is older, then returns a reader of its pieces; later checkpoints do not change the
+    /// last one is older, then returns a reader of its chunks; later checkpoints do not change the
     /// copy.
     ///
     /// # Errors
@@ -342,8 +344,8 @@ impl<M: Machine> Group<M> {
         Ok(Copied { term: term_of(&last), index: last.index(), totals, pieces })
     }
 
-    /// Stops the group: answers pending commands, transfers leadership, writes a checkpoint, closes
-    /// the files. New commands are refused from now on.
+    /// Stops the group: completes pending commands, transfers leadership, writes a checkpoint and
+    /// closes the files. New commands are rejected from now on.
     pub async fn stop(&self) {
         self.0.stop().await;
     }
@@ -371,7 +373,8 @@ fn lacking(error: std::io::Error) -> Fault {
     Fault::Refused(format!("failed to open the store: {error}"))
 }
 
-/// Records how a new data directory begins, before its files exist. Returns the ids for new files.
+/// Records the initialization mode of a new data directory before its files exist. Returns the ids
+/// for new files.
 fn begin(settings: &Settings) -> std::io::Result<Identity> {
     match settings.beginning {
         Beginning::Alone | Beginning::Existing => fresh_identity(),

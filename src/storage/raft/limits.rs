@@ -1,34 +1,35 @@
-//! All limits of this folder, each with its unit, its reason, and what happens when it is reached.
+//! All limits of this module, each with its unit, its rationale, and what happens when it is
+//! reached.
 
 use std::time::Duration;
 
-/// Commands that may wait to be written. 16,384 is what all queues into one core can hold together.
-/// More are refused with [`ProposeError::Full`](super::ProposeError::Full).
+/// Commands that may wait to be written. 16,384 is the combined capacity of all queues into one
+/// core. More are rejected with [`ProposeError::Full`](super::ProposeError::Full).
 pub const QUEUE_ITEMS_MAX: usize = 16_384;
 
 /// Bytes of commands that may wait to be written: half a second of a disk that writes 128 MiB/s.
-/// More are refused in the same way.
+/// More are rejected in the same way.
 pub const QUEUE_BYTES_MAX: usize = 64 << 20;
 
-/// Commands in one log entry. openraft's cost of an entry, some 20 µs, is negligible when shared by
-/// this many; more would only delay the last answers of a batch.
+/// Commands in one log entry. openraft's cost per entry, about 20 µs, is negligible when shared by
+/// this many; more would only delay the last replies of a batch.
 pub const BATCH_COMMANDS_MAX: usize = 1 << POSITION_BITS;
 
-/// Bits of a command's position that hold its place in its entry.
+/// Bits of a command's position that hold its offset in its entry.
 pub const POSITION_BITS: u32 = 10;
 
 /// Bytes of commands in one log entry, unless a single command is larger.
 pub const BATCH_BYTES_MAX: usize = 1 << 20;
 
 /// Bytes of one command: the largest config that a request can carry (10 MiB), and its envelope. A
-/// larger one is refused with [`ProposeError::TooLarge`](super::ProposeError::TooLarge).
+/// larger one is rejected with [`ProposeError::TooLarge`](super::ProposeError::TooLarge).
 pub const COMMAND_BYTES_MAX: usize = 12 << 20;
 
 /// Commands applied in a row before other tasks of the core run: at 2 µs each, an eighth of a
 /// millisecond.
 pub const APPLY_SLICE: usize = 64;
 
-/// Commands applied, during a replay, before the result is published and answers are sent.
+/// Commands applied during a replay before the result is published and replies are sent.
 pub const SETTLE_COMMANDS_MAX: usize = 1_024;
 
 /// A checkpoint is written after this many commands,
@@ -95,7 +96,7 @@ pub const GIVE_BACK_COMMANDS: u64 = CHECKPOINT_COMMANDS / 4;
 /// Bytes appended to the log after which its thread returns unused memory once it is idle.
 pub const GIVE_BACK_LOG_BYTES: usize = 1 << 20;
 
-/// Bytes of records in one piece of a snapshot, unless a single record is larger.
+/// Bytes of records in one snapshot chunk, unless a single record is larger.
 pub const CHUNK_BYTES: usize = 1 << 20;
 
 /// State digests that a node keeps for members that lag. A member that lags by more checks is
@@ -110,10 +111,10 @@ pub const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 pub const READ_INDEX_TIMEOUT: Duration = Duration::from_millis(1_800);
 
 /// Snapshots that may be read at the same time: one for each member of a large group. More are
-/// refused.
+/// rejected.
 pub const READERS_MAX: usize = 16;
 
-/// Free space below which writes are refused, in bytes: room for two checkpoints and the log
+/// Free space below which writes are rejected, in bytes: enough for two checkpoints and the log
 /// between them. `nacre.store.reserve-bytes` overrides it.
 pub const RESERVE_BYTES: u64 = 64 << 20;
 
@@ -125,14 +126,14 @@ pub const REOPEN_FREE_BYTES_MIN: u64 = 8 << 20;
 /// Interval of checking free space, and of checking whether a read-only node can accept writes.
 pub const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// Pauses before a member that does not answer is tried again; the last one is repeated.
+/// Backoff before retrying a member that does not respond; the last delay is repeated.
 pub const MEMBER_RETRY: &str = "50ms 100ms 200ms 200ms 200ms";
 
-/// Time for one step of sending a snapshot, in milliseconds: a piece, or the installation at the
-/// end. Then it is sent again from the beginning.
+/// Timeout of one step of sending a snapshot, in milliseconds: a chunk, or the final installation.
+/// After a timeout the transfer restarts.
 pub const SNAPSHOT_STEP_MS: u64 = 120_000;
 
-/// Interval of looking whether a write still has a prospect.
+/// Interval of checking whether a pending write can still succeed.
 pub const LEADER_LOOK: Duration = Duration::from_millis(100);
 
 /// Pause before the next attempt to find the leader.

@@ -96,7 +96,8 @@ impl State {
 }
 
 impl Log {
-    /// Takes what the file held when it was opened. Entries after `applied` are kept in memory.
+    /// Creates the log from the contents of the opened file. Entries after `applied` are kept in
+    /// memory.
     ///
     /// # Errors
     /// An entry was written by a newer version.
@@ -218,9 +219,9 @@ impl RaftLogReader<Types> for Log {
         Ok(entries)
     }
 
-    /// Reads entries for replication. A membership is not sent before it is on this node's disk:
-    /// after a crash, a single voter without it could not be told from one that was rolled back,
-    /// and would refuse to start.
+    /// Reads entries for replication. A membership entry is not sent before it is on this node's
+    /// disk: after a crash, a single voter without it would be indistinguishable from one that was
+    /// rolled back, and would refuse to start.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let end = {
             let state = self.0.state.borrow();

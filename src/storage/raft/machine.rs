@@ -41,8 +41,8 @@ pub type MachineError = Box<dyn std::error::Error>;
 
 /// The replicated state machine, as the Raft core uses it.
 pub trait Machine: 'static {
-    /// The result of a command. A command that cannot be carried out has an error as its answer;
-    /// applying never fails.
+    /// The result of a command. A command that cannot be executed has an error as its output;
+    /// applying itself never fails.
     type Answer: Clone + Debug + 'static;
 
     /// Called for all commands of a committed entry before the first of them is applied.
@@ -53,14 +53,14 @@ pub trait Machine: 'static {
         Ok(())
     }
 
-    /// Applies one command. `at` is its position: the entry's index × 1,024 + its place in the
-    /// entry. Positions grow strictly and are the same on every member. Changed records are pushed
-    /// to `records` with their new values. The command shares the memory of its entry, so copy what
-    /// is kept for long.
+    /// Applies one command. `at` is its position: the entry's index × 1,024 + its offset in the
+    /// entry. Positions increase strictly and are the same on every member. Changed records are
+    /// pushed to `records` with their new values. The command shares the memory of its entry, so
+    /// copy anything that is kept for long.
     fn apply(&mut self, at: u64, command: &Bytes, records: &mut Vec<Record>) -> Self::Answer;
 
-    /// Called after some commands were applied and before they are answered: publish the result to
-    /// readers and to the other cores.
+    /// Called after commands were applied and before their replies are sent: publishes the result
+    /// to readers and to the other cores.
     fn settle(&mut self);
 
     /// Called before a snapshot is loaded. While it returns `true`, every record of the snapshot is
@@ -190,7 +190,7 @@ impl<M: Machine> Applied<M> {
         self.checkpointed.get()
     }
 
-    /// Keeps the answers of entries from now on, until the result is dropped.
+    /// Retains the outputs of applied entries until the returned guard is dropped.
     pub fn await_answers(&self) -> Awaiting<M::Answer> {
         Awaiting::new(&self.awaited)
     }
@@ -200,7 +200,7 @@ impl<M: Machine> Applied<M> {
         self.awaited.visible(index).await;
     }
 
-    /// Calls `look` with the machine.
+    /// Calls `inspect` with the machine.
     pub fn with<T>(&self, look: impl FnOnce(&mut M) -> T) -> T {
         look(&mut self.machine.borrow_mut())
     }
@@ -210,8 +210,8 @@ impl<M: Machine> Applied<M> {
         Some(read(&mut *self.machine.try_borrow_mut().ok()?))
     }
 
-    /// Reads the current records of one family, in the order of `keys`: from those that wait for
-    /// the next checkpoint, else from the file. `read` runs on this core or on the storage thread.
+    /// Reads the current records of one table, in the order of `keys`: from those pending for the
+    /// next checkpoint, else from the file. `read` runs on this core or on the storage thread.
     ///
     /// # Errors
     /// Disk errors, or the error that `read` returns.
@@ -317,7 +317,7 @@ impl<M: Machine> Applied<M> {
         Reply(answers.map(|answers| Box::new(answers) as _))
     }
 
-    /// Publishes what was applied, then answers the commands.
+    /// Publishes what was applied, then sends the replies.
     fn settle(&self, replies: &mut Vec<(ApplyResponder<Types>, Reply)>) {
         self.machine.borrow_mut().settle();
         for (responder, reply) in replies.drain(..) {

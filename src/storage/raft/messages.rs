@@ -25,7 +25,7 @@ pub enum Request {
     Vote(VoteRequest<Types>),
     /// Would the member vote for this candidate? Changes nothing.
     PreVote(VoteRequest<Types>),
-    /// A snapshot follows, piece by piece.
+    /// Starts a snapshot transfer; the chunks follow.
     SnapshotBegin {
         vote: Vote,
         meta: SnapshotMeta,
@@ -40,20 +40,20 @@ pub enum Request {
         index: u64,
     },
     SnapshotPiece(Bytes),
-    /// The snapshot is complete. Answered when it is installed.
+    /// The snapshot is complete. The response is sent once it is installed.
     SnapshotEnd,
     /// To the leader: commands to write as one entry.
     Propose(Batch),
-    /// To the leader: takes the sender into the group, in place of a member with this address.
+    /// To the leader: adds the sender to the group, replacing any member with this address.
     Join {
         address: String,
-        /// The sender was a member before. If it is none now, it was removed.
+        /// The sender was a member before. If it is not one now, it was removed.
         was_member: bool,
     },
-    /// Lets a node with this address join, if it asks soon.
+    /// Allows the node with this address to join, if it asks soon.
     Invite {
         address: String,
-        /// The address of the member whose place it takes.
+        /// The address of the member that it replaces.
         replaces: Option<String>,
     },
     /// To the leader: removes the member with this address or id.
@@ -165,7 +165,7 @@ impl Request {
     }
 
     /// # Errors
-    /// The bytes are no request, or one of a newer version.
+    /// The bytes are not a request, or are one from a newer version.
     pub fn decode(mut bytes: Bytes) -> Result<Self, DecodeError> {
         let kind = bytes.try_get_u8().map_err(cut)?;
         Ok(match kind {
@@ -277,7 +277,7 @@ impl Response {
     }
 
     /// # Errors
-    /// The bytes are no response, or one of a newer version.
+    /// The bytes are not a response, or are one from a newer version.
     pub fn decode(mut bytes: Bytes) -> Result<Self, DecodeError> {
         let kind = bytes.try_get_u8().map_err(cut)?;
         Ok(match kind {

@@ -1,5 +1,5 @@
-//! openraft's way to the other members. The bytes are carried by a [`Transport`], which another
-//! part of the server provides.
+//! openraft's network layer. The bytes are carried by a [`Transport`], which another part of the
+//! server provides.
 
 use super::limits::CONTROL_BYTES_MAX;
 use super::messages::{Request, Response};
@@ -33,11 +33,11 @@ pub type Answering = Pin<Box<dyn Future<Output = Result<Bytes, CallError>>>>;
 /// Which connection to a member carries a request. Heartbeats never wait behind snapshots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Lane {
-    /// Short requests, handled at the same time.
+    /// Short requests, handled concurrently.
     Control,
     /// Large requests and snapshots.
     Bulk,
-    /// Changes of ephemeral instances, handled one after the other.
+    /// Changes of ephemeral instances, handled in order.
     Changes,
 }
 
@@ -46,7 +46,7 @@ pub enum Lane {
 pub enum CallError {
     /// Nothing was sent.
     NotSent(String),
-    /// It was sent, and may have been carried out.
+    /// The request was sent, and may have been executed.
     Unanswered(String),
 }
 
@@ -143,7 +143,7 @@ impl Peer {
         &self.address
     }
 
-    /// Sends a request and decodes the response. A large request always uses the bulk lane.
+    /// Sends a request and decodes the response. A large request always uses the bulk channel.
     ///
     /// # Errors
     /// There is no response, or it is invalid.

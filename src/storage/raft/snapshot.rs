@@ -1,5 +1,5 @@
-//! Snapshots: a sequence of pieces, each with a checksum, read from a checkpoint while later ones
-//! are written, or received from another member.
+//! Snapshots: a sequence of checksummed chunks, read from a checkpoint while later ones are
+//! written, or received from another member.
 
 use super::encoding::Totals;
 use super::fault::Fault;
@@ -11,18 +11,18 @@ use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
 
-/// The next piece; `None` after the last one.
+/// The next chunk; `None` after the last one.
 pub type Piece = Result<Option<Bytes>, Fault>;
 
-/// A source of pieces: a checkpoint of this node, or a network connection.
+/// A source of chunks: a local checkpoint, or a network connection.
 pub trait Pieces {
-    /// The next piece; `None` at the end.
+    /// The next chunk; `None` at the end.
     fn next(&mut self) -> Pin<Box<dyn Future<Output = Piece> + '_>>;
 }
 
-/// The contents of a snapshot, and the totals that its sender stated.
+/// The contents of a snapshot, and the totals that its sender declared.
 pub struct Parcel {
-    /// Compared with the received pieces before they replace anything.
+    /// Compared with the received chunks before they replace anything.
     pub totals: Option<Totals>,
     pub pieces: Box<dyn Pieces>,
 }
@@ -38,12 +38,12 @@ pub struct Copied {
     /// Term and index of the last entry it contains.
     pub term: u64,
     pub index: u64,
-    /// Totals of the pieces.
+    /// Totals of the chunks.
     pub totals: Totals,
     pub pieces: Box<dyn Pieces>,
 }
 
-/// Reads a checkpoint piece by piece, on the state file's thread.
+/// Reads a checkpoint chunk by chunk, on the state file's thread.
 pub struct Reading {
     store: Rc<Store>,
     reader: u64,

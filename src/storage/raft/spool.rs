@@ -1,5 +1,5 @@
-//! A snapshot that arrives from another member, in a temporary file until it is complete: an
-//! installation that fails half way would stop openraft.
+//! Buffers an incoming snapshot in a temporary file until it is complete, because an installation
+//! that fails halfway would stop openraft.
 
 use super::fault::Fault;
 use super::snapshot::{Piece, Pieces};
@@ -12,10 +12,10 @@ use std::io::{self, BufReader, Read, Seek, Write};
 use std::path::Path;
 use std::pin::Pin;
 
-/// The associated data with which pieces are encrypted.
+/// The associated data for encrypting chunks.
 const NAME: &str = "incoming.snapshot";
 
-/// Receives pieces. The file has no name, so two transfers never share it, and a crash leaves
+/// Receives chunks. The file is anonymous, so two transfers never share it and a crash leaves
 /// nothing behind.
 #[derive(Debug)]
 pub struct Spool {
@@ -30,10 +30,10 @@ impl Spool {
         Ok(Self { texts, file: Some(tempfile::tempfile_in(folder)?) })
     }
 
-    /// Writes a piece.
+    /// Writes a chunk.
     ///
     /// # Errors
-    /// The disk is full or broken.
+    /// The disk is full or has failed.
     pub async fn add(&mut self, piece: Bytes) -> io::Result<()> {
         let mut file = self.take_file()?;
         let texts = self.texts.clone();
@@ -47,7 +47,7 @@ impl Spool {
         Ok(())
     }
 
-    /// The pieces, in the order in which they were added.
+    /// The chunks, in the order in which they were added.
     ///
     /// # Errors
     /// The file cannot be read.
@@ -62,7 +62,7 @@ impl Spool {
     }
 }
 
-/// Reads the pieces back.
+/// Reads the chunks back.
 #[derive(Debug)]
 pub struct Spooled {
     file: Option<BufReader<File>>,

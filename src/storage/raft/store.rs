@@ -112,7 +112,7 @@ impl Store {
     /// Takes over the threads, on the Raft core, and starts receiving their results.
     ///
     /// # Errors
-    /// The limit of open files.
+    /// The open-files limit is reached.
     pub fn new(disk: Disk) -> io::Result<Rc<Self>> {
         let Disk { shared, log, state, early, results, core_waker } = disk;
         let woken = Pollable::new(core_waker.descriptor()?)?;
@@ -159,7 +159,7 @@ impl Store {
         handed_out
     }
 
-    /// Keeps a disk error if it is the first one.
+    /// Records a disk error if it is the first one.
     pub fn note(&self, fault: &Fault) {
         if !matches!(fault, Fault::Refused(_)) {
             self.first_error.borrow_mut().get_or_insert_with(|| fault.clone());

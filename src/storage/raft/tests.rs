@@ -28,7 +28,7 @@ fn on_a_core<T>(work: impl Future<Output = T>) -> T {
     CoreRuntime::new(1).block_on(work)
 }
 
-/// Does work that may panic, without printing the panic. Panics of other threads are printed: they
+/// Runs `work` without printing its panics. Panics of other threads are still printed, because they
 /// are failures of other tests.
 fn quietly<T>(work: impl FnOnce() -> T) -> T {
     thread_local! {
@@ -49,7 +49,7 @@ fn quietly<T>(work: impl FnOnce() -> T) -> T {
     done
 }
 
-/// Time after which a test gives up. Far more than is needed.
+/// Test timeout, far longer than needed.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 async fn within<T>(work: impl Future<Output = T>) -> T {

@@ -34,8 +34,8 @@ impl fmt::Display for Batch {
     }
 }
 
-/// The result of applying an entry: a `Vec` of the machine's answers, one per command, in order.
-/// Type-erased, so that openraft's type parameters do not depend on the machine.
+/// The result of applying an entry: a `Vec` of the state machine's results, one per command, in
+/// order. Type-erased, so that openraft's type parameters do not depend on the state machine.
 #[derive(Debug, Default)]
 pub struct Reply(pub Option<Box<dyn Any>>);
 

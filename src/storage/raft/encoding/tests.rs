@@ -46,7 +46,7 @@ fn entries_of_many_parts() {
         assert_eq!(read_rows(&kept).unwrap(), entry);
         assert!(kept.len() == 1 || read_rows(&kept[1..]).is_err(), "without its first part");
         assert!(read_rows(&kept[..kept.len() - 1]).is_err(), "without its last part");
-        // The entry after a damaged one can still be read.
+        // The entry after a corrupt one can still be read.
         let next = Stored { index: 6, ..entry.clone() };
         let mut assembly = Assembly::default();
         let both = kept[..kept.len() - 1].iter().cloned().chain(rows(&next));

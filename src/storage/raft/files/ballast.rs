@@ -1,5 +1,5 @@
-//! A file that only reserves space. A node whose disk is completely full deletes it at the start
-//! and so has room for what a start must write.
+//! A file that only reserves disk space. If the disk is completely full, the node deletes it at
+//! startup to make room for the writes that startup needs.
 
 use super::DIRECTORY_MODE;
 use rustix::fs::{FallocateFlags, fallocate, statvfs};

@@ -1,4 +1,4 @@
-//! A wrapper around each file of the store: measures fsyncs, and refuses writes after one failed.
+//! A wrapper around each file of the store: measures fsyncs, and rejects writes after a failed one.
 
 use crate::raft::counters::{Count, Counters};
 use nacre_runtime::executor::now;
@@ -20,7 +20,7 @@ impl Health {
         self.sync_failed.load(Ordering::Acquire)
     }
 
-    /// Refuses writes from now on.
+    /// Rejects all further writes.
     pub fn latch(&self) {
         self.sync_failed.store(true, Ordering::Release);
     }

@@ -22,7 +22,7 @@ pub struct Overlay {
 }
 
 impl Overlay {
-    /// Over a file that is only read.
+    /// Wraps a file, which is only read.
     ///
     /// # Errors
     /// The file's length cannot be read.

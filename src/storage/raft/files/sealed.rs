@@ -1,4 +1,4 @@
-//! Files whose contents are encrypted on the disk. What reads and writes them does not notice.
+//! Files that are transparently encrypted on disk.
 
 use super::{DIRECTORY_MODE, Files, Folder};
 use crate::at_rest::{DataKey, SECTOR_BYTES, Vault};
@@ -10,7 +10,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Bytes copied at a time while a folder is encrypted.
+/// Bytes copied at a time while a directory is being encrypted.
 const COPY_BYTES: usize = 1 << 20;
 
 /// A directory of encrypted files.
@@ -66,8 +66,8 @@ impl Files for SealedFolder {
 
 /// One encrypted file. Its length is that of the contents, in whole sectors.
 ///
-/// A write to a part of a sector writes all of it. What it does not change has the same bytes as
-/// before, so a write that is torn leaves what it would leave in a plain file.
+/// A partial sector write rewrites the whole sector. The unchanged part encrypts to the same bytes
+/// as before, so a torn write has the same effect as in a plain file.
 #[derive(Debug)]
 struct SealedFile {
     file: Box<dyn StorageBackend>,
@@ -153,7 +153,7 @@ impl StorageBackend for SealedFile {
     }
 }
 
-/// The files of a folder, encrypted if it has a vault.
+/// The files of a directory, encrypted if there is a data key.
 pub fn files(folder: Folder, vault: Option<&Vault>) -> Arc<dyn Files> {
     match vault {
         Some(vault) => Arc::new(SealedFolder::new(folder, vault.key.clone())),
@@ -161,12 +161,12 @@ pub fn files(folder: Folder, vault: Option<&Vault>) -> Arc<dyn Files> {
     }
 }
 
-/// Encrypts the files of a folder that has been in plain text. They are written anew beside it, and
-/// both folders change places in one step: after a crash there is the old one or the new one, and
-/// [`forget_other`] removes what is left of the other.
+/// Encrypts the files of a plaintext directory. They are copied to a sibling directory, and the two
+/// are swapped atomically. After a crash either the old or the new one is in place, and
+/// [`remove_staging`] removes the other.
 ///
 /// # Errors
-/// Disk errors. The folder is as it was then.
+/// Disk errors. The directory is then unchanged.
 pub fn encrypt(folder: &Path, names: &[&str], vault: &Vault) -> io::Result<()> {
     let draft = other(folder);
     forget_other(folder)?;
@@ -178,7 +178,7 @@ pub fn encrypt(folder: &Path, names: &[&str], vault: &Vault) -> io::Result<()> {
             copy(&*from.open(name)?, &*to.create(name)?)?;
         }
     }
-    // Empty files are marks.
+    // Empty files are markers.
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
         if entry.metadata()?.len() == 0 {
@@ -201,7 +201,7 @@ fn other(folder: &Path) -> PathBuf {
     folder.with_extension("encrypted")
 }
 
-/// Removes what an interrupted [`encrypt`] has left, which may be in plain text.
+/// Removes the leftovers of an interrupted [`encrypt`], which may be plaintext.
 ///
 /// # Errors
 /// Disk errors.
@@ -237,7 +237,7 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever is written where: it reads as from a plain file.
+        /// Any sequence of writes reads back as it would from a plain file.
         #[test]
         fn it_is_a_file_like_any_other(
             writes in prop::collection::vec((0_usize..5_000, 1_usize..2_000, any::<u8>()), 1..20),

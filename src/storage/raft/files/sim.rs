@@ -31,7 +31,7 @@ struct Sim {
 /// The faults to simulate from now on.
 #[derive(Debug, Clone, Default)]
 pub struct Faults {
-    /// Changing calls until the power is cut; `None`: no power cut.
+    /// Mutating calls until the power is cut; `None`: no power cut.
     pub calls_left: Option<u64>,
     /// Writes that make a file longer than this many bytes fail with a full disk.
     pub file_bytes_max: Option<u64>,
@@ -49,7 +49,7 @@ pub struct Faults {
     pub sync_lies: bool,
     /// Duration of each fsync in milliseconds.
     pub sync_ms: u64,
-    /// Changing calls so far.
+    /// Mutating calls so far.
     pub calls: u64,
 }
 
@@ -70,7 +70,7 @@ struct SimFile {
 }
 
 impl SimFile {
-    /// The file after the machine was started.
+    /// The file's state after a reboot.
     fn of(bytes: Vec<u8>) -> Self {
         Self { current: bytes.clone(), durable: bytes, ..Self::default() }
     }
@@ -165,7 +165,7 @@ impl SimFiles {
         self.faults(|faults| faults.calls_left == Some(0))
     }
 
-    /// Counts one changing call; fails if the power is off.
+    /// Counts one mutating call; fails if the power is off.
     fn call(&self) -> io::Result<()> {
         self.faults(|faults| {
             match &mut faults.calls_left {
@@ -204,7 +204,7 @@ impl SimFiles {
         sim.files.iter().map(entry).collect()
     }
 
-    /// Changes one byte of a file without the store's knowledge.
+    /// Flips bits of one byte of a file, bypassing the store.
     pub fn flip(&self, name: &str, at: usize, mask: u8) {
         let file = self.file(name).expect("a file of that name");
         let mut file = file.lock().unwrap();
@@ -220,7 +220,7 @@ impl SimFiles {
         file.durable[at] = to;
     }
 
-    /// Replaces a file by that of another disk.
+    /// Replaces a file with the one from another disk.
     pub fn take_from(&self, other: &SimFiles, name: &str) {
         let file = other.file(name).expect("a file of that name");
         self.0.lock().unwrap().files.insert(name.to_owned(), file);
@@ -236,7 +236,7 @@ impl SimFiles {
         SimFiles(Arc::new(Mutex::new(Sim { files, faults: Faults::default() })))
     }
 
-    /// Removes a file without the store's knowledge.
+    /// Removes a file, bypassing the store.
     pub fn lose(&self, name: &str) {
         self.0.lock().unwrap().files.remove(name);
     }

@@ -1,6 +1,5 @@
-//! Commands that this member cannot write, because another one leads: the leader writes them, and
-//! they are answered when this member has applied them. So whoever gets the answer can read the
-//! result here.
+//! Forwards commands to the leader. They complete once this member has applied them, so the caller
+//! can read its own write here.
 
 use super::{Inner, OpenRaft};
 use crate::raft::group::ProposeError;
@@ -15,16 +14,16 @@ use nacre_runtime::executor::{now, sleep, within};
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-/// How long writes have found no leader: those that come later wait less.
+/// Tracks how long writes have found no leader, so that later writes wait less.
 #[derive(Debug, Default)]
 pub(super) struct Leaderless {
-    /// The first and the last attempt that found none.
+    /// The times of the first and the last attempt that found no leader.
     seen: Cell<Option<(Instant, Instant)>>,
 }
 
 impl Leaderless {
-    /// Notes an attempt that found no leader. True if there has been none for this long. After as
-    /// long without an attempt it begins anew.
+    /// Records an attempt that found no leader. Returns true if there has been no leader for
+    /// `timeout`. Resets after `timeout` without an attempt.
     fn lasts(&self, patience: Duration) -> bool {
         let now = now();
         let known = self.seen.get().filter(|(_, last)| now - *last < patience);
@@ -35,7 +34,7 @@ impl Leaderless {
 }
 
 impl<M: Machine> Inner<M> {
-    /// Has the leader write a batch of commands. While there is none, waits for an election. If
+    /// Forwards a batch of commands to the leader. While there is none, waits for an election. If
     /// this member is elected, it writes the batch itself.
     pub(super) async fn write_elsewhere(
         &self,

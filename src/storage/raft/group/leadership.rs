@@ -90,7 +90,7 @@ impl<M: Machine> Inner<M> {
             }
             let Some(raft) = raft else { continue };
             if is_heartbeat_due(quorum_at, timing.quorum_timeout() + timing.election) {
-                // If openraft has stopped, `judge` reports it.
+                // If openraft has stopped, `update_state` reports it.
                 let _ = raft.trigger().heartbeat().await;
             }
             let inner = self.clone();
@@ -171,7 +171,7 @@ impl<M: Machine> Inner<M> {
         }
         let term = raft.metrics().borrow_watched().current_term;
         raft.trigger().transfer_leader(target).await.map_err(|_| TransferError::NotElected)?;
-        // Judged by the requests that arrive, because openraft blocks if the disk hangs.
+        // Based on incoming requests, because openraft blocks if the disk hangs.
         let is_replaced = || self.has_leader_contact_after(term);
         let is_target =
             || to.is_none() || self.leader(raft).is_some_and(|(node, _)| node == target);

@@ -35,7 +35,7 @@ impl<M: Machine> Inner<M> {
             if looks >= looks_per_checkpoint {
                 looks = 0;
                 if self.applied.is_ahead() && self.store.first_error().is_none() {
-                    // An error is handled by the next call of `judge`.
+                    // The next call of `update_state` handles an error.
                     let _ = self.applied.checkpoint_now().await;
                 }
             }
@@ -45,7 +45,7 @@ impl<M: Machine> Inner<M> {
     }
 
     /// Returns unused memory to the system after a burst of commands, once its checkpoint is
-    /// written. `given_back`: number of commands at the last time.
+    /// written. `released_at`: the command count at the last release.
     fn give_back(&self, given_back: &mut u64) {
         let commands = self.store.shared.counters.commands.get();
         if commands - *given_back >= GIVE_BACK_COMMANDS && !self.applied.is_ahead() {
@@ -146,7 +146,7 @@ impl<M: Machine> Inner<M> {
             let _ = knows.await;
         }
         if let Some(upto) = self.purge_point(&raft) {
-            // If openraft has stopped, the next call of `judge` finds out.
+            // If openraft has stopped, the next call of `update_state` detects it.
             let _ = raft.trigger().purge_log(upto).await;
         }
         self.trimming.set(false);

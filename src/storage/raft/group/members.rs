@@ -12,7 +12,7 @@ use openraft::Snapshot;
 use std::cell::RefCell;
 use std::fmt::Display;
 
-/// A snapshot that arrives piece by piece.
+/// A snapshot that is being received chunk by chunk.
 #[derive(Default)]
 pub(super) struct Incoming(RefCell<Option<Arriving>>);
 
@@ -136,7 +136,7 @@ impl<M: Machine> Inner<M> {
         installed.map_or_else(failed, |response| Response::Snapshot(response.vote))
     }
 
-    /// Writes the commands of a member that does not lead.
+    /// Writes commands that a follower has forwarded.
     async fn write_for_another(&self, raft: &OpenRaft<M>, batch: Batch) -> Response {
         if let Some(why) = self.refusal() {
             return Response::Refused(why);

@@ -25,7 +25,7 @@ use std::task::Poll;
 /// [`Interrupted`]: ProposeError::Interrupted
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ProposeError {
-    /// Too many commands wait: they arrive faster than the disk writes. Try again later.
+    /// The queue is full: commands arrive faster than the disk writes them. Retry later.
     Full,
     /// The command is larger than the limit.
     TooLarge(usize),
@@ -155,7 +155,7 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    /// Why commands are refused at the moment, if they are. Counts the refusal.
+    /// Why commands are currently rejected, if they are. Counts the rejection.
     pub(super) fn refusal(&self) -> Option<ProposeError> {
         let counters = &self.store.shared.counters;
         let (counter, why) = match &*self.state.borrow() {
@@ -203,7 +203,7 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    /// Refuses all waiting commands if writes are no longer accepted.
+    /// Rejects all queued commands if writes are no longer accepted.
     fn refuse_waiting(&self) -> bool {
         let Some(why) = self.refusal() else { return false };
         for proposal in self.queue.take_all() {

@@ -1,5 +1,5 @@
-//! Answers to commands that the leader wrote for this member. Each member computes the same
-//! answers, so they are taken from this one's own state machine, after its readers see the result.
+//! Outputs of commands that were forwarded to the leader. Every member computes the same outputs,
+//! so they are taken from the local state machine, once its readers see the result.
 
 use crate::raft::runtime::Sleepers;
 use crate::raft::types::LogId;
@@ -10,10 +10,10 @@ use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::Poll;
 
-/// Entries whose answers are kept. An older one is answered "may or may not be applied".
+/// Entries whose outputs are retained. The outcome of an older one is reported as unknown.
 const ENTRIES_MAX: usize = 1_024;
 
-/// The answers of the last applied entries, kept only while somebody waits.
+/// The outputs of the most recently applied entries, retained only while there are waiters.
 #[derive(Debug)]
 pub struct Awaited<A> {
     waiting: Cell<usize>,
@@ -35,7 +35,7 @@ impl<A> Default for Awaited<A> {
 }
 
 impl<A: Clone> Awaited<A> {
-    /// Whether the answers of the next entry must be kept.
+    /// Whether the outputs of the next entry must be retained.
     pub fn is_wanted(&self) -> bool {
         self.waiting.get() > 0
     }
@@ -67,8 +67,8 @@ impl<A: Clone> Awaited<A> {
     }
 }
 
-/// Keeps answers as long as it exists. Create it before the commands are sent to the leader: they
-/// may be applied here before the leader's response arrives.
+/// Retains outputs while it exists. Create it before the commands are sent to the leader: they may
+/// be applied here before the leader's response arrives.
 pub struct Awaiting<A>(Rc<Awaited<A>>);
 
 impl<A: Clone> Awaiting<A> {
@@ -77,8 +77,8 @@ impl<A: Clone> Awaiting<A> {
         Self(awaited.clone())
     }
 
-    /// Waits until the entry is applied and visible, and returns its answers; `None` if they are
-    /// not known, because this member got the entry as a part of a snapshot.
+    /// Waits until the entry is applied and visible, and returns its outputs. `None` if they are
+    /// unknown because this member received the entry as part of a snapshot.
     pub async fn answers(&self, id: &LogId) -> Option<Vec<A>> {
         self.0.visible(id.index()).await;
         let kept = self.0.answers.borrow();

@@ -46,7 +46,7 @@ impl Waiting {
         }
     }
 
-    /// The waiting value of a record, or `Some(None)` if it was removed; `None`: it has not
+    /// The pending value of a record, or `Some(None)` if it was removed; `None` if it has not
     /// changed.
     pub fn get(&self, table: Table, key: &Bytes) -> Option<Option<Bytes>> {
         self.records.get(&(table, key.clone())).cloned()

@@ -80,11 +80,11 @@ async fn read_early<M: Machine>(
 /// Called when the whole checkpoint was loaded.
 pub fn finish(machine: &mut impl Machine) {
     machine.loaded();
-    // The pieces were allocated on one thread and freed on another.
+    // The chunks were allocated on one thread and freed on another.
     memory::give_back();
 }
 
-/// Loads all records piece by piece; the next piece is read while the current one is loaded.
+/// Loads all records chunk by chunk; the next chunk is read while the current one is loaded.
 async fn take_all<F: Future<Output = Result<Piece, Fault>>>(
     read: impl Fn(Option<Cursor>, Totals) -> F,
     mut load: impl FnMut(Record) -> Result<(), MachineError>,
@@ -110,7 +110,7 @@ fn take_in(
         let key = record.key.clone();
         load(record).map_err(|why| {
             let key = key.escape_ascii();
-            // Its checksum is correct, so it is not damaged.
+            // Its checksum is correct, so it is not corrupt.
             Fault::unsupported(format_args!("cannot load record {key} of table {table:?}: {why}"))
         })?;
     }
@@ -122,8 +122,8 @@ impl<M: Machine> Applied<M> {
     /// log are not changed.
     ///
     /// # Errors
-    /// Disk errors; an invalid piece. Then the old state is kept. After an unsupported record the
-    /// snapshot stays on disk, where a newer binary finds it.
+    /// Disk errors or an invalid chunk, in which case the old state is kept. After an unsupported
+    /// record the snapshot stays on disk, where a newer binary finds it.
     pub(super) async fn install(&self, meta: &SnapshotMeta, parcel: Parcel) -> Result<(), Fault> {
         self.hold().await;
         let done = self.install_held(meta, parcel).await;

@@ -117,7 +117,7 @@ fn the_wire_format_of_membership_messages_is_stable() {
     assert!(matches!(version_1, Ok(Response::Removed(None))));
 }
 
-/// Nothing another node sends may make this one panic.
+/// No input from another node may cause a panic.
 #[test]
 fn cut_and_changed_messages_are_decoded_or_refused() {
     let all = requests().into_iter().map(|request| request.encode());

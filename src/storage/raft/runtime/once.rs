@@ -1,4 +1,4 @@
-//! A channel for one value, for tasks of one thread.
+//! A oneshot channel for tasks of one thread.
 
 use openraft::async_runtime::{Oneshot, OneshotSender};
 use std::cell::RefCell;

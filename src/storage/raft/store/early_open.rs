@@ -2,7 +2,7 @@
 //! takes long because redb rebuilds its free list.
 //!
 //! Reading begins when redb has verified the checksum of every page ([`Verified`]), so redb cannot
-//! meet damaged pages here. The loaded records are used only if all were read, they match the
+//! encounter corrupt pages here. The loaded records are used only if all were read, they match the
 //! checkpoint's totals, and the opened file has the same head. Otherwise the records are loaded
 //! again from the opened file.
 
@@ -23,7 +23,7 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::{fmt, io};
 
 /// Signals once that every page of the file was read and has the right checksum. Dropped without a
-/// signal if a page is damaged, or if nothing had to be checked.
+/// signal if a page is corrupt, or if nothing had to be checked.
 #[derive(Debug)]
 pub struct Verified {
     told: SyncSender<()>,
@@ -50,9 +50,9 @@ impl Verified {
         (verified, VerifiedWaiter { told: hears, _opened: opening })
     }
 
-    /// Follows redb's progress while it checks the file. A progress value between the beginning and
-    /// the end of the first pass means that the last commit was torn and is rolled back. Then the
-    /// file will still change, and no signal is sent.
+    /// Observes redb's progress while it checks the file. A progress value between the beginning
+    /// and the end of the first pass means that the last commit was torn and is being rolled back.
+    /// The file will then still change, so no signal is sent.
     pub fn follow(&self, session: &RepairSession) {
         let progress = session.progress();
         if progress > 0.0 && progress < Self::PAGES_CHECKED {
@@ -89,7 +89,7 @@ impl EarlyOpen {
     /// if its last commit was a checkpoint.
     ///
     /// # Errors
-    /// The file cannot be read early. All errors here are [`Fault::Refused`] and have no
+    /// The file cannot be read early. All errors here are [`StoreError::Rejected`] and have no
     /// consequences.
     pub fn open(&mut self, hears: VerifiedWaiter) -> Result<Head, Fault> {
         hears.told.recv().map_err(|_| refused("page verification failed"))?;

@@ -1,4 +1,4 @@
-//! Turns errors of a file into their consequences.
+//! Classifies the errors of a file by their consequence.
 
 use super::Shared;
 use super::redb_file::Broken;
@@ -23,7 +23,7 @@ impl FirstError {
         self.first = None;
     }
 
-    /// The consequence of an error. If it only follows from an earlier error, that one is returned.
+    /// Classifies an error. If it merely follows from an earlier error, that one is returned.
     pub fn note(&mut self, what: &str, broken: Broken) -> Fault {
         let after =
             matches!(broken, Broken::Redb(redb::Error::PreviousIo | redb::Error::DatabaseClosed));
@@ -52,7 +52,7 @@ impl FirstError {
         fault
     }
 
-    /// The consequence of an I/O error.
+    /// Classifies an I/O error.
     pub fn io(&self, what: &str, error: &std::io::Error) -> Fault {
         let shown = self.shown();
         if self.shared.health.is_latched() {

@@ -256,7 +256,7 @@ impl LogFile {
         read.map_err(|broken| self.blame.note("read", broken))
     }
 
-    /// Closes the file in order.
+    /// Closes the file cleanly.
     ///
     /// # Errors
     /// Disk errors.
@@ -265,7 +265,7 @@ impl LogFile {
             return Ok(());
         }
         let closed = self.write("close", |open| {
-            // A commit of its own, so that a closing mark that cannot be read damages nothing else.
+            // A separate commit, so that an unreadable close marker corrupts nothing else.
             open.begin()?;
             open.commit()?;
             open.record(Kind::Closed, 0, &[])?;
@@ -328,7 +328,7 @@ struct Open {
     /// The offset of the next commit in the last slot, and its number.
     at: usize,
     next_commit: u64,
-    /// The buffer of the next commit, which begins with space for its head.
+    /// The buffer of the next commit, which begins with space for its header.
     whole: Vec<u8>,
 }
 

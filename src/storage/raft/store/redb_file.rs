@@ -1,4 +1,4 @@
-//! A redb file. Every error of opening, writing and reading it becomes a [`Fault`].
+//! A redb file. Every error from opening, writing or reading it becomes a [`StoreError`].
 
 use super::Shared;
 use super::early_open::Verified;
@@ -48,7 +48,7 @@ pub const EMPTY: &str = "the file is empty";
 pub struct Identity {
     /// The id of this node in its group; never 0.
     pub node: u64,
-    /// The id of the group. Members of another group are refused.
+    /// The id of the group. Members of another group are rejected.
     pub cluster: u128,
 }
 
@@ -194,8 +194,9 @@ impl StoreFile {
         }
         let mut builder = Builder::new();
         builder.set_cache_size(STORE_CACHE_BYTES);
-        // Read every page and check its checksum. A plain open trusts a file that was closed in
-        // order, and a flipped bit in its free list would let redb overwrite pages that are in use.
+        // Read every page and check its checksum. A plain open trusts a file that was closed
+        // cleanly, and a flipped bit in its free list would let redb overwrite pages that are in
+        // use.
         builder.set_check_integrity_on_open(old.is_some());
         if let Some(verified) = old.flatten() {
             builder.set_repair_callback(move |session| verified.follow(session));
@@ -240,7 +241,7 @@ impl StoreFile {
         result.map_err(|broken| self.note(what, broken))
     }
 
-    /// Records an error and returns its consequence.
+    /// Records an error and returns its classification.
     pub fn note(&mut self, what: &str, broken: Broken) -> Fault {
         self.blame.note(what, broken)
     }
@@ -285,7 +286,7 @@ impl StoreFile {
         self.open.as_ref().ok_or_else(closed)
     }
 
-    /// Closes the file in order, or as far as possible after an error.
+    /// Closes the file cleanly, or as far as possible after an error.
     ///
     /// # Errors
     /// Disk errors.

@@ -26,7 +26,7 @@ use std::collections::HashMap;
 use std::fmt::Display;
 use std::time::Instant;
 
-/// Records: from family byte and key to checksum and value.
+/// Records: from table byte and key to checksum and value.
 pub const RECORDS: TableDefinition<&[u8], &[u8]> = TableDefinition::new("records");
 
 /// The file's name.
@@ -83,7 +83,7 @@ impl StateFile {
         self.book.exists()
     }
 
-    /// Opens the file. Creates it with this identity if it does not exist and `may_make` allows it.
+    /// Opens the file. Creates it with this identity if it does not exist and `may_create` is set.
     /// `verified` is signalled when all pages of an existing file have been checked.
     ///
     /// # Errors
@@ -169,9 +169,9 @@ impl StateFile {
         Ok(totals)
     }
 
-    /// Reads one piece of the families that are loaded at the start. Takes the cursor and totals
-    /// that the previous call returned, and returns the new ones. After the last piece, the totals
-    /// must match those of the checkpoint.
+    /// Reads one batch of records from the tables that are loaded at startup. Takes the cursor and
+    /// totals that the previous call returned, and returns the new ones. After the last batch, the
+    /// totals must match those of the checkpoint.
     ///
     /// # Errors
     /// Disk errors; a wrong checksum; totals that do not match.
@@ -180,7 +180,7 @@ impl StateFile {
         self.book.read("load", |txn| piece(txn, cursor, found))
     }
 
-    /// Reads some records of one family from the last checkpoint, and passes them to `read` in the
+    /// Reads some records of one table from the last checkpoint, and passes them to `read` in the
     /// order of `keys`.
     ///
     /// # Errors
@@ -229,7 +229,7 @@ impl StateFile {
         Ok((id, head))
     }
 
-    /// The next piece of a reader, checked and encoded, and the cursor to continue with.
+    /// The next chunk of a reader, checked and encoded, and the cursor to continue with.
     ///
     /// # Errors
     /// Disk errors; a wrong checksum; the reader is closed.
@@ -251,7 +251,7 @@ impl StateFile {
         self.readers.remove(&reader);
     }
 
-    /// Closes the file in order.
+    /// Closes the file cleanly.
     ///
     /// # Errors
     /// Disk errors.
@@ -282,10 +282,10 @@ impl Keeper for StateFile {
     }
 }
 
-/// A record that was read. Key and value share the memory of their piece.
+/// A record that was read. Key and value share the memory of their chunk.
 #[derive(Debug)]
 struct Row {
-    /// Family byte and key.
+    /// Table byte and key.
     key: Bytes,
     checksum: u32,
     value: Bytes,
@@ -309,7 +309,7 @@ pub struct Checked<'a> {
 /// Splits a stored record and checks it.
 ///
 /// # Errors
-/// The record is cut off, its checksum is wrong, or its family is unknown.
+/// The record is truncated, its checksum is wrong, or its table is unknown.
 pub fn check_record<'a>(key: &[u8], stored: &'a [u8]) -> Result<Checked<'a>, DecodeError> {
     let (family, rest) = key.split_first().ok_or(DecodeError::Invalid("empty record key"))?;
     let family = table(*family).ok_or_else(|| DecodeError::RecordTable(shown(key)))?;
@@ -326,8 +326,8 @@ fn shown(key: &[u8]) -> String {
     key.escape_ascii().to_string()
 }
 
-/// Some records of the families that are loaded at the start, the cursor to continue with, and the
-/// totals so far.
+/// A batch of records from the tables that are loaded at startup, the cursor to continue with, and
+/// the totals so far.
 pub type Piece = (Vec<Record>, Option<Cursor>, Totals);
 
 /// Implements [`StateFile::load`] for any read transaction.
@@ -347,7 +347,7 @@ pub fn piece(
     Ok((rows.into_iter().map(Row::into_record).collect(), cursor, found))
 }
 
-/// The families to read.
+/// The tables to read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Part {
     All,
@@ -355,7 +355,7 @@ enum Part {
     Loaded,
 }
 
-/// Reads records after a cursor until they fill a piece.
+/// Reads records after a cursor until they fill a chunk.
 fn rows(
     txn: &ReadTransaction,
     cursor: Option<Cursor>,
@@ -365,8 +365,8 @@ fn rows(
     const SKIPPED: &[u8] = &[Table::DISK_ONLY as u8];
     const AFTER_SKIPPED: &[u8] = &[Table::DISK_ONLY as u8 + 1];
     let table = txn.open_table(RECORDS)?;
-    // One allocation for each piece instead of two for each record, which another thread would have
-    // to free one by one.
+    // One allocation per chunk instead of two per record, which another thread would have to free
+    // one by one.
     let mut piece: Vec<u8> = Vec::with_capacity(CHUNK_BYTES + CHUNK_BYTES / 16);
     let mut places: Vec<(usize, u32, usize)> = Vec::new();
     let mut next = None;
@@ -400,7 +400,7 @@ fn rows(
     Ok((places.into_iter().map(row).collect(), next))
 }
 
-/// The key of the last record in a piece.
+/// The key of the last record in a chunk.
 fn last_key<'a>(piece: &'a [u8], (key_bytes, _, value_bytes): &(usize, u32, usize)) -> &'a [u8] {
     let at = piece.len() - value_bytes - key_bytes;
     &piece[at..at + key_bytes]
@@ -409,7 +409,7 @@ fn last_key<'a>(piece: &'a [u8], (key_bytes, _, value_bytes): &(usize, u32, usiz
 /// Compares the totals of a checkpoint with those of the records that were read.
 ///
 /// # Errors
-/// They differ; the message names the first family that does.
+/// They differ; the message names the first table that does.
 pub fn same_totals(said: &Totals, found: &Totals) -> Result<(), DecodeError> {
     let families = said.0.keys().chain(found.0.keys());
     for family in families {

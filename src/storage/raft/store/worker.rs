@@ -184,7 +184,7 @@ impl<F: Keeper> Worker<F> {
         Taken(self.room.clone())
     }
 
-    /// Sends a job; never blocks, because `room` was awaited before. Returns false if the thread
+    /// Sends a job; never blocks, because `acquire` was awaited before. Returns false if the thread
     /// has ended.
     pub fn send(&self, ticket: u64, job: Job<F>) -> bool {
         #[cfg(test)]

@@ -1,7 +1,7 @@
-//! Whole groups in simulated time: real openraft, log and checkpoints on simulated disks, a network
-//! that loses, delays and cuts, members that stand still or lose their power, and new members in
-//! the place of those that have lost their disks. Clients write all the time, and [`history`]
-//! judges what they were told.
+//! Whole groups in simulated time: real openraft, log and checkpoints on simulated disks; a network
+//! with loss, delay and partitions; members that stall or lose power; and new members that replace
+//! those whose disks were lost. Clients write continuously, and [`history`] validates the
+//! responses.
 //!
 //! `NACRE_RAFT_SEEDS=1000 cargo test -p nacre-storage --lib raft::tests::cluster` runs more seeds,
 //! `NACRE_RAFT_SEED=7 …` one of them.
@@ -28,16 +28,16 @@ const SEEDS: u64 = 2;
 /// A run of this many seeds must contain every kind of fault and outcome.
 const COVERING_SEEDS: u64 = 10;
 
-/// Seeds within which a lying disk has to be found.
+/// A disk that skips fsyncs must be detected within this many seeds.
 const LIES_SEEDS: u64 = 100;
 
 const CLIENTS: usize = 5;
 
-/// How long faults happen, and how long the group may need afterwards.
+/// How long faults are injected, and how long the group may take to recover.
 const UNREST: Duration = Duration::from_secs(30);
 const RECOVERY: Duration = Duration::from_secs(30);
 
-/// What happened, so that a test can tell whether the runs prove anything.
+/// Event counts, so that a test can check the coverage of its runs.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 struct Summary {
     kills: u64,
@@ -55,7 +55,7 @@ struct Summary {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Disks {
     Honest,
-    /// They report an fsync that they have not done.
+    /// The disks acknowledge fsyncs without performing them.
     Lying,
 }
 

@@ -4,7 +4,7 @@ use super::*;
 
 const KEYS: usize = 300;
 
-/// The files of a killed node, with a checkpoint of several pieces and log entries after it.
+/// The files of a killed node, with a checkpoint of several chunks and log entries after it.
 async fn killed(place: &SimFiles) -> SimFiles {
     let group = open(place).await.unwrap();
     let long = "v".repeat(10_000);

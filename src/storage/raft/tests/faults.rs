@@ -17,7 +17,7 @@ fn a_failed_fsync_latches_until_a_restart() {
         let answer = put(&group, &[("a", "2")]).await;
         assert!(matches!(answer, Err(ProposeError::Interrupted(_))), "{answer:?}");
         place.faults(|faults| faults.sync = None);
-        // The disk works again, but writes are still refused.
+        // The disk works again, but writes are still rejected.
         for _ in 0..3 {
             let answer = put(&group, &[("a", "3")]).await;
             assert!(matches!(answer, Err(ProposeError::Latched(_))), "{answer:?}");
@@ -91,7 +91,7 @@ fn what_a_failed_fsync_of_a_checkpoint_left_in_memory_is_not_built_on() {
     }
 }
 
-/// The fsync that a start does for the writes of the run before fails as well.
+/// The startup fsync of the previous run's writes fails as well.
 #[test]
 fn a_start_whose_fsync_fails_names_the_file() {
     let place = SimFiles::default();
@@ -275,7 +275,7 @@ fn a_slow_disk_fills_the_queue_and_not_the_memory() {
                 refused.set(refused.get() + u32::from(answer == Err(ProposeError::Full)));
             });
         }
-        // Nothing was awaited since, so the refusals were immediate.
+        // Nothing has been awaited, so the rejections were immediate.
         let refused = refused.get();
         assert!(refused >= 30, "{refused}");
         assert!(group.status().counters.queue_bytes <= 64 << 20);

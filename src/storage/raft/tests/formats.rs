@@ -63,7 +63,7 @@ fn stopped_node() -> SimFiles {
     place
 }
 
-/// The test state machine refuses to load records of such a family.
+/// The test state machine rejects records of this table on load.
 #[test]
 fn what_is_not_loaded_is_there_when_asked_for() {
     let place = stopped_node();
@@ -83,7 +83,7 @@ fn what_is_not_loaded_is_there_when_asked_for() {
     }
 }
 
-/// Converts the log to the file of earlier versions.
+/// Converts the log to the file format of earlier versions.
 fn make_log_older(place: &SimFiles) {
     let shared =
         Shared { place: Arc::new(place.clone()), health: Arc::default(), counters: Arc::default() };

@@ -8,7 +8,7 @@ use crate::raft::{Disk, Group, Settings};
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// A backup of a group with some keys: its description and its pieces.
+/// A backup of a group with some keys: its metadata and its chunks.
 async fn copied() -> (Seed, Vec<Bytes>) {
     let disk = Disk::start(Arc::new(SimFiles::default())).unwrap();
     let group = Group::open(disk, Settings::default(), Toy::default()).await.unwrap();

@@ -1,4 +1,4 @@
-//! Tests of a group of one: start, writes, restart.
+//! Tests of a single-member group: start, writes, restart.
 
 use super::*;
 use crate::raft::limits::{BATCH_COMMANDS_MAX, COMMAND_BYTES_MAX, QUEUE_ITEMS_MAX};

@@ -1,5 +1,5 @@
 //! The state machine of the tests: a map of keys and values. One command can set several keys. Keys
-//! that begin with [`PAST`] are stored on disk only.
+//! that begin with [`DISK_ONLY_PREFIX`] are stored on disk only.
 
 use crate::raft::Machine;
 use crate::raft::MachineError;
@@ -10,7 +10,6 @@ use std::collections::BTreeMap;
 /// Prefix of keys that are not loaded into memory.
 pub const PAST: &[u8] = b"past.";
 
-/// The state.
 #[derive(Debug, Default)]
 pub struct Toy {
     pub values: BTreeMap<Bytes, Bytes>,

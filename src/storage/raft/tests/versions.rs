@@ -15,7 +15,7 @@ use nacre_shards::durable::{Record, Table};
 /// Stores each command in the table that its first byte names, with its position as the key.
 #[derive(Default)]
 struct Journal {
-    /// It does not know commands that contain a `!`.
+    /// Simulates an older release, which rejects commands that contain a `!`.
     is_older: bool,
     /// Records that were loaded or applied.
     records: usize,
@@ -84,7 +84,7 @@ fn tables_on_both_sides_of_the_disk_only_table_are_loaded() {
     on_a_core(async {
         let place = SimFiles::default();
         let group = open_as(&place, Journal::default()).await.unwrap();
-        // Large enough that pieces end in each table.
+        // Large enough that each table contains a chunk boundary.
         for table in [Table::Global, Table::DISK_ONLY, Table::Cluster].repeat(4) {
             group.put(vec![table as u8; CHUNK_BYTES / 2].into()).await.unwrap();
         }
@@ -118,7 +118,8 @@ fn an_unknown_command_halts_the_node_before_its_entry_and_a_newer_binary_continu
     });
 }
 
-/// Otherwise a restart, or a member that gets the checkpoint as a snapshot, applies them twice.
+/// Otherwise a restart, or a member that gets the checkpoint as a snapshot, applies the entry's
+/// first commands twice.
 #[test]
 fn a_checkpoint_never_contains_a_part_of_an_entry() {
     on_a_core(async {

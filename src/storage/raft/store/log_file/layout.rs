@@ -1,12 +1,12 @@
 //! The format of `log.wal`. All numbers are little-endian. Invalid input never panics.
 //!
-//! The file is one block with its head, then slots of equal size. A slot is one block with its
-//! head, then commits. A commit begins at a block boundary: its head, its records, and zeros up to
-//! the next block. At most one commit is written and not yet synced, and each head fits into one
-//! sector. So a power cut can only damage the last commit.
+//! The file is one header block, then slots of equal size. A slot is one header block, then
+//! commits. A commit begins at a block boundary: its header, its records, and zeros up to the next
+//! block. At most one commit is written and not yet synced, and each header fits into one sector.
+//! So a power cut can only corrupt the last commit.
 //!
-//! All checksums begin with a secret random number of the file (its salt), so data of a client can
-//! never look like a head.
+//! All checksums are seeded with a secret per-file random number (the salt), so client data can
+//! never look like a header.
 
 use crate::raft::DecodeError;
 use crate::raft::encoding::{put_log_id, put_vote, take_log_id, take_vote};
@@ -18,7 +18,7 @@ use bytes::{Buf, BufMut, Bytes};
 /// read the rest of a page first.
 pub const BLOCK_BYTES: usize = 4_096;
 
-/// Bytes at the beginning of a slot that are reserved for its head.
+/// Bytes at the beginning of a slot that are reserved for its header.
 pub const SLOT_HEAD_BYTES: usize = BLOCK_BYTES;
 
 /// Bytes before the records of a commit.
@@ -31,7 +31,7 @@ const FILE_MAGIC: &[u8; 8] = b"nacrelog";
 const SLOT_MAGIC: u32 = u32::from_le_bytes(*b"slot");
 const COMMIT_MAGIC: u32 = u32::from_le_bytes(*b"comm");
 
-/// The version of this format. Other versions are refused.
+/// The version of this format. Other versions are rejected.
 pub const FORMAT_VERSION: u32 = 1;
 
 /// Largest size of a slot. Beginning a slot costs an additional sync, which many commits share.
@@ -52,11 +52,11 @@ pub fn slot_bytes_for(free_bytes: u64) -> usize {
     (part / BLOCK_BYTES * BLOCK_BYTES).clamp(SLOT_BYTES_MIN, SLOT_BYTES_MAX)
 }
 
-/// The head of the file. It never changes.
+/// The file header. It never changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FileHead {
     pub identity: Identity,
-    /// All checksums of the file begin with it.
+    /// The seed of all checksums in the file.
     pub salt: u64,
     pub slot_bytes: usize,
 }
@@ -81,7 +81,7 @@ impl FileHead {
     /// Decodes the first block.
     ///
     /// # Errors
-    /// The block is not a head, or one of a newer version.
+    /// The block is not a header, or is one from a newer version.
     pub fn take(block: &[u8; BLOCK_BYTES]) -> Result<Self, DecodeError> {
         let mut rest = &block[..];
         let mut magic = [0; 8];
@@ -130,11 +130,11 @@ impl FileHead {
     }
 }
 
-/// The state at the beginning of a slot. Earlier slots may have been reused, so it repeats what
-/// they said.
+/// The state at the beginning of a slot. Earlier slots may have been reused, so it repeats their
+/// vote and purge point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SlotHead {
-    /// Grows by one from slot to slot, regardless of their place in the file.
+    /// Increases by one from slot to slot, regardless of their position in the file.
     pub number: u64,
     /// The number of its first commit.
     pub first_commit: u64,
@@ -164,10 +164,10 @@ impl SlotHead {
         block
     }
 
-    /// Decodes the head; `None` if the slot was never used.
+    /// Decodes the header; `None` if the slot was never used.
     ///
     /// # Errors
-    /// The sector is not a slot head.
+    /// The sector is not a slot header.
     pub fn take(file: &FileHead, sector: &[u8; SECTOR_BYTES]) -> Result<Option<Self>, DecodeError> {
         if sector.iter().all(|byte| *byte == 0) {
             return Ok(None);
@@ -192,7 +192,7 @@ pub const SECTOR_BYTES: usize = 512;
 
 const VOTE_BYTES: usize = 17;
 
-/// The head of a commit.
+/// The header of a commit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CommitHead {
     /// The number of its slot. Distinguishes it from commits of an earlier use of the same space.
@@ -205,7 +205,7 @@ pub struct CommitHead {
 }
 
 impl CommitHead {
-    /// Completes a commit by writing its head to the beginning of `whole`.
+    /// Completes a commit by writing its header to the beginning of `commit`.
     pub fn put(file: &FileHead, slot: u64, number: u64, whole: &mut [u8]) {
         let (mut head, body) = whole.split_at_mut(COMMIT_HEAD_BYTES);
         let checksum = file.checksum(body);
@@ -220,7 +220,7 @@ impl CommitHead {
         head.put_u32_le(own);
     }
 
-    /// Decodes the head of a commit; `None` if there is no commit here or it is torn.
+    /// Decodes the header of a commit; `None` if there is no commit here or it is torn.
     pub fn take(file: &FileHead, bytes: &[u8]) -> Option<Self> {
         let mut rest = bytes.get(..COMMIT_HEAD_BYTES)?;
         let is_commit = rest.get_u32_le() == COMMIT_MAGIC;
@@ -259,7 +259,7 @@ pub enum Kind {
     Truncate = 3,
     /// Entries up to this one are purged.
     Purge = 4,
-    /// The log was closed in order, so everything before this must be complete.
+    /// The log was closed cleanly, so everything before this must be complete.
     Closed = 5,
 }
 

@@ -1,7 +1,7 @@
-//! Reads `log.wal` from its oldest slot in use to its last commit, and reports all damage.
+//! Reads `log.wal` from its oldest slot in use to its last commit, and reports all corruption.
 //!
-//! If the last commit is torn, it is dropped: it was never acknowledged. Anything else that cannot
-//! be read is followed by something that can, and is damage.
+//! If the last commit is torn, it is dropped: it was never acknowledged. Any other unreadable data
+//! is followed by readable data, and is corruption.
 
 use super::layout::{
     BLOCK_BYTES, CommitHead, FileHead, Kind, Record, SECTOR_BYTES, SLOT_HEAD_BYTES, SlotHead,
@@ -60,10 +60,10 @@ pub struct Found {
 /// Called for each problem. If it returns an error, reading stops.
 pub type Note<'a> = &'a mut dyn FnMut(String) -> Result<(), Broken>;
 
-/// Reads the head of the file.
+/// Reads the file header.
 ///
 /// # Errors
-/// Disk errors; the file has no valid head.
+/// Disk errors; the file has no valid header.
 pub fn read_head(file: &dyn StorageBackend) -> Result<FileHead, Broken> {
     let mut block = [0; BLOCK_BYTES];
     if file.len()? < BLOCK_BYTES as u64 {
@@ -73,10 +73,10 @@ pub fn read_head(file: &dyn StorageBackend) -> Result<FileHead, Broken> {
     Ok(FileHead::take(&block)?)
 }
 
-/// Reads everything after the head.
+/// Reads everything after the header.
 ///
 /// # Errors
-/// Disk errors; errors that `note` returns.
+/// Disk errors; errors that `report` returns.
 pub fn read(file: &dyn StorageBackend, head: &FileHead, note: Note<'_>) -> Result<Found, Broken> {
     let made = head.slots_in(file.len()?);
     let slots = live_slots(file, head, made, note)?;

@@ -119,7 +119,7 @@ fn what_is_broken_in_the_middle_is_named_and_at_the_end_dropped() {
     let torn = place.copy();
     torn.flip(NAME, commit_at(4, 1) + 5_000, 4);
     assert_eq!(opened(&torn).unwrap().1.entries, entries(0..29, 5_000));
-    // If the log was closed, the same is reported as damage.
+    // If the log was closed cleanly, the same is reported as corruption.
     log.close().unwrap();
     place.flip(NAME, commit_at(4, 1) + 5_000, 4);
     let Err(Fault::Damaged(why)) = opened(&place) else { panic!("dropped") };

@@ -1,5 +1,5 @@
-//! Replaces the checkpoint by a snapshot of another member. This happens in one transaction, so
-//! that a crash or an invalid piece leaves the old checkpoint in place.
+//! Replaces the checkpoint with a snapshot from another member. This happens in one transaction, so
+//! that a crash or an invalid chunk leaves the old checkpoint in place.
 
 use super::{Head, META, RECORDS, StateFile, same_totals, write_head, write_record};
 use crate::raft::encoding::{Totals, take_chunk};
@@ -42,7 +42,7 @@ impl StateFile {
         Ok(())
     }
 
-    /// Adds one piece.
+    /// Adds one chunk.
     ///
     /// # Errors
     /// Disk errors; a wrong checksum. Then the snapshot is dropped.

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 const KEYS: u8 = 4;
 
-/// By then every write has an answer.
+/// Every write must complete within this time.
 const PATIENCE: Duration = Duration::from_secs(25);
 
 /// Writes until the faults have ended, and once more: that must succeed.
@@ -33,7 +33,7 @@ pub async fn write(members: Members, history: Rc<RefCell<History>>) -> Result<()
     }
 }
 
-/// Returns whether the write has an answer.
+/// Returns whether the write was applied.
 async fn write_once(members: &Members, history: &RefCell<History>) -> Result<bool, String> {
     let mut random = simulated::random();
     let at = random.random_range(0..members.count());
@@ -46,7 +46,7 @@ async fn write_once(members: &Members, history: &RefCell<History>) -> Result<boo
     let answer = within(PATIENCE, group.put(write.encode())).await;
     let is_same = members.life(at) == Some(life) && members.group(at).is_some();
     let told = match answer {
-        // Whoever asks a process that has ended is not answered.
+        // A process that has exited sends no response.
         _ if !is_same => Told::Unknown,
         None => return Err(format!("member {at} has not answered {write:?} in {PATIENCE:?}")),
         Some(Ok(outcome)) => Told::Applied(outcome),

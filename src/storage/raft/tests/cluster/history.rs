@@ -1,11 +1,11 @@
-//! What clients were told of their writes, and whether it can be true.
+//! Records the responses to client writes, and checks that they are linearizable.
 
 use super::Summary;
 use super::registers::{Outcome, State, Write};
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-/// What a client knows of a write.
+/// The outcome of a write, as its client observed it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Told {
     Applied(Outcome),
@@ -39,9 +39,8 @@ impl History {
         self.entries.push(Entry { write, began, ended, told });
     }
 
-    /// Compares what clients were told with the writes that the group has applied in the end. As
-    /// each write that is carried out has a version of its key, the versions are the only possible
-    /// order.
+    /// Compares the observed outcomes with the writes that the group finally applied. Each
+    /// successful write has a version of its key, so the versions define the only possible order.
     pub fn judge(&self, state: &State, summary: &mut Summary) -> Result<(), String> {
         let mut versions = BTreeMap::new();
         for (key, writes) in state {

@@ -1,4 +1,4 @@
-//! The members of a simulated group, and what happens to them.
+//! The members of a simulated group, and fault injection.
 
 use super::network::{Network, Way};
 use super::registers::{Registers, State};
@@ -20,22 +20,22 @@ use std::time::Duration;
 
 #[derive(Debug, Clone, Copy)]
 enum Fault {
-    /// A member loses its power for this time.
+    /// A member loses power for this long.
     Kill {
         down_ms: u64,
     },
     KillAll,
-    /// A member is stopped in order, and started again.
+    /// A member is stopped cleanly and restarted.
     Stop,
-    /// A member loses its disk. A new one takes its place.
+    /// A member loses its disk, and a new member replaces it.
     Replace {
         down_ms: u64,
     },
-    /// Nothing that a member says or hears arrives in this time; all of it does afterwards.
+    /// All messages to and from a member are delayed for this long, then delivered.
     Stall {
         ms: u64,
     },
-    /// A member does not reach the others, is not reached, or both.
+    /// A member cannot send to the others, cannot receive from them, or both.
     Cut {
         sends: bool,
         hears: bool,
@@ -44,21 +44,21 @@ enum Fault {
 }
 
 struct Member {
-    /// Another one after each replacement.
+    /// Changes with each replacement.
     id: u64,
     disk: SimFiles,
-    /// Rises with each start.
+    /// Incremented at each start.
     life: u64,
     group: Option<Group<Registers>>,
 }
 
-/// Ids of members at one place differ by this.
+/// The ids of successive members in the same slot differ by this.
 const PLACES: u64 = 10;
 
 /// Interval of trying to join the group.
 const JOIN_EVERY: Duration = Duration::from_millis(250);
 
-/// All members. Clones are the same.
+/// All members. Clones share their state.
 #[derive(Clone)]
 pub struct Members(Rc<Inner>);
 
@@ -69,7 +69,7 @@ struct Inner {
     summary: RefCell<Summary>,
     /// A start that failed.
     failure: RefCell<Option<String>>,
-    /// For what members keep outside of their disks. Each run has its own.
+    /// For files that members keep outside their simulated disks. Unique per run.
     folder: PathBuf,
 }
 
@@ -117,19 +117,19 @@ impl Members {
         self.0.members.borrow().len()
     }
 
-    /// The current run of a member that serves, and its number.
+    /// The group handle of a running member, and its incarnation.
     pub fn group(&self, at: usize) -> Option<(Group<Registers>, u64)> {
         let members = self.0.members.borrow();
         members[at].group.clone().map(|group| (group, members[at].life))
     }
 
-    /// The same of the member with this id, unless another one has its place.
+    /// Like `group`, by member id; `None` if that member was replaced.
     pub fn group_of(&self, id: u64) -> Option<(Group<Registers>, u64)> {
         let at = Self::place_of(id);
         self.group(at).filter(|_| self.id(at) == id)
     }
 
-    /// The number of a member's run, started or starting.
+    /// The incarnation of a member that is running or starting.
     pub fn life(&self, at: usize) -> Option<u64> {
         Some(self.0.members.borrow()[at].life)
     }
@@ -170,7 +170,7 @@ impl Members {
         let opened = Group::open(disk, settings, Registers::default()).await;
         let group = match opened {
             Ok(group) => group,
-            // It has lost its power meanwhile.
+            // It lost power in the meantime.
             Err(_) if self.life(at) != Some(life) => return Ok(()),
             Err(fault) => return Err(format!("member {at} does not start: {fault}")),
         };
@@ -205,7 +205,7 @@ impl Members {
         members.iter().all(|of| of.group.as_ref().is_some_and(votes))
     }
 
-    /// A member loses its power. What it has not synced may be lost.
+    /// Cuts a member's power. Unsynced writes may be lost.
     fn kill(&self, at: usize) {
         let of = &mut self.0.members.borrow_mut()[at];
         let mut seed = Seed(simulated::random().random());
@@ -214,7 +214,7 @@ impl Members {
         of.disk = rest;
         of.life += 1;
         if let Some(group) = of.group.take() {
-            // Its tasks do no harm: they reach neither its disk nor anybody else.
+            // Its remaining tasks are harmless: they can reach neither its disk nor other members.
             spawn(async move { group.stop().await });
         }
     }
@@ -232,7 +232,7 @@ impl Members {
         });
     }
 
-    /// Lets faults happen for this time.
+    /// Injects faults for this long.
     pub async fn disturb(&self, time: Duration) -> Result<(), String> {
         let mut random = simulated::random();
         let until = now() + time;
@@ -307,7 +307,7 @@ impl Members {
         }
     }
 
-    /// Ends all faults. Members that are down start within their times.
+    /// Ends all faults. Members that are down restart after their delays.
     pub async fn heal(&self) -> Result<(), String> {
         self.network().heal();
         sleep(Duration::from_secs(6)).await;
@@ -324,7 +324,7 @@ impl Members {
             let states: Vec<Option<State>> = (0..self.count())
                 .map(|at| self.group(at).map(|(group, _)| group.with(|of| of.state.clone())))
                 .collect();
-            // Nobody writes any more, so what all of them have applied is all.
+            // There are no more writes, so equal states are final.
             let commits: Vec<_> = (0..self.count())
                 .filter_map(|at| self.group(at).map(|(group, _)| group.status().applied))
                 .collect();

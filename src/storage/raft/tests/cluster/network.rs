@@ -11,23 +11,23 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::{Duration, Instant};
 
-/// What becomes of messages. Members are numbered from 0.
+/// Delays, drops and partitions messages. Members are numbered from 0.
 #[derive(Debug)]
 pub struct Network {
     pub delay_ms_max: Cell<u64>,
     pub lost_percent: Cell<u32>,
-    /// From one member to another, nothing arrives until this time.
+    /// Messages from one member to another are dropped until this time.
     cuts: RefCell<BTreeMap<(usize, usize), Instant>>,
-    /// Members that do nothing until this time.
+    /// Members that are stalled until this time.
     stalled: RefCell<BTreeMap<usize, Instant>>,
     pub lost: Cell<u64>,
     pub late: Cell<u64>,
 }
 
-/// After this time a connection without a sign of its other end is broken.
+/// A connection fails after this long without traffic from its peer.
 const SILENCE: Duration = Duration::from_secs(3);
 
-/// How late a message may arrive whose sender has given it up.
+/// Maximum delay of a message that arrives after its sender has timed out.
 const LATE_MS_MAX: u64 = 6_000;
 
 impl Network {
@@ -76,7 +76,7 @@ impl Network {
     }
 }
 
-/// The way from one run of a member to the others.
+/// The transport from one incarnation of a member to the others.
 pub struct Way {
     pub members: Members,
     pub from: usize,
@@ -127,7 +127,7 @@ async fn call(
     let Some((group, life)) = members.group_of(node) else {
         return Err(CallError::NotSent("refused".to_owned()));
     };
-    // It goes on if the caller stops waiting.
+    // The handler keeps running if the caller stops waiting.
     let answer =
         spawn(async move { group.handle(caller, &format!("member-{from}"), request).await }).await;
     let answer = answer.map_err(|error| CallError::Unanswered(error.to_string()))?;
@@ -137,7 +137,7 @@ async fn call(
     Ok(answer)
 }
 
-/// The connection breaks when its other end acknowledges nothing.
+/// The connection fails when its peer acknowledges nothing.
 async fn silence() -> Result<Bytes, CallError> {
     sleep(SILENCE).await;
     Err(CallError::Unanswered("silence".to_owned()))

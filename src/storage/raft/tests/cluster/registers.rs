@@ -1,5 +1,5 @@
-//! The replicated state of the simulation: keys, each with the numbers of all writes that changed
-//! it, in order. A key's version is how many these are.
+//! The replicated state of the simulation: for each key, the numbers of all writes that changed it,
+//! in order. A key's version is their count.
 
 use crate::raft::Machine;
 use crate::raft::MachineError;
@@ -14,7 +14,7 @@ pub type State = BTreeMap<u8, Vec<u64>>;
 pub struct Write {
     pub number: u64,
     pub key: u8,
-    /// Carried out only if this is the key's version.
+    /// Executed only if this is the key's version.
     pub expected: Option<u64>,
 }
 
@@ -28,7 +28,7 @@ impl Write {
     }
 }
 
-/// The key's version after a write, and whether the write was carried out.
+/// The key's version after a write, and whether the write was executed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Outcome {
     pub version: u64,
