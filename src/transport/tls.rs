@@ -1,4 +1,5 @@
-//! TLS of the ports for clients: gRPC and HTTP. The links between nodes have their own (`cluster`).
+//! TLS for the client-facing gRPC and HTTP ports. Links between nodes have their own TLS
+//! (`cluster`).
 
 mod client;
 mod create;

@@ -17,8 +17,9 @@ const UPLOADS_MAX: u64 = 32_768;
 /// to [`heap::UNCHECKED_BYTES`] continues up to twice that, so large ones cannot displace it.
 const GUARANTEED_PERCENT: u64 = 6;
 
-/// Beyond that, all uploads may take this share, while the heap is below
-/// [`OPPORTUNISTIC_HEAP_PERCENT`] of its limit. That is below the use at which state may not grow.
+/// Beyond the guaranteed share, all uploads may take this share, while the heap is below
+/// [`OPPORTUNISTIC_HEAP_PERCENT`] of its limit. That is below the threshold at which state may no
+/// longer grow.
 const OPPORTUNISTIC_PERCENT: u64 = 25;
 const OPPORTUNISTIC_HEAP_PERCENT: u64 = 60;
 
@@ -26,7 +27,7 @@ static UPLOADS: AtomicU64 = AtomicU64::new(0);
 static BYTES: AtomicU64 = AtomicU64::new(0);
 static REJECTIONS: AtomicU64 = AtomicU64::new(0);
 
-/// The share of one unfinished body, until it is dropped.
+/// Accounts for one unfinished body until it is dropped.
 #[derive(Debug, Default)]
 pub(crate) struct Upload {
     bytes: u64,

@@ -1,4 +1,4 @@
-//! One call: its head, and the state of its request.
+//! One call: its request headers, and the state of its request.
 
 use super::compress::Encoding;
 use super::timeout;
@@ -18,16 +18,16 @@ pub enum Kind {
 /// A method of the service.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Method {
-    /// The service's own number of the method.
+    /// The ID that the service assigned to the method.
     pub id: u8,
-    /// Its kind.
+    /// Unary or streaming.
     pub kind: Kind,
 }
 
 /// The state of a call.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
-    /// Answered, or not gRPC: further input is dropped.
+    /// Completed, or not gRPC: further input is dropped.
     #[default]
     Over,
     /// The request is being received.
@@ -48,18 +48,18 @@ pub struct Gather {
     pub(crate) upload: Upload,
 }
 
-/// What the gRPC layer keeps of a stream. Small, because idle connections have streams too.
+/// Per-stream state of the gRPC layer. Small, because idle connections have streams too.
 #[derive(Debug, Default)]
 pub struct Call {
-    /// A message that did not arrive in one piece.
+    /// A message that has been received only in part.
     pub gather: Option<Box<Gather>>,
-    /// When the head was received.
+    /// When the request headers were received.
     pub begun_ms: u32,
-    /// Milliseconds after `begun_ms` at which the client gives up; 0 is never.
+    /// The client's timeout, in milliseconds after `started_ms`; 0 means none.
     pub timeout_ms: u32,
     /// The called method.
     pub method: Method,
-    /// Its state.
+    /// The state of the call.
     pub stage: Stage,
     /// The compression of its messages.
     pub encoding: Encoding,
@@ -68,13 +68,14 @@ pub struct Call {
 }
 
 impl Call {
-    /// True for an open bidirectional stream after its first message: it may be silent forever.
+    /// True for an open bidirectional stream after its first message: it may stay idle
+    /// indefinitely.
     pub fn is_idle_stream(&self) -> bool {
         self.stage == Stage::Reading && self.method.kind == Kind::Bidi && self.heard
     }
 }
 
-/// What a request head asks for.
+/// A request, classified by its headers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Asked<'a> {
     /// A gRPC call.

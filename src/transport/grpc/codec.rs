@@ -15,7 +15,7 @@ pub struct Counters {
     pub unknown_methods: u64,
     /// Messages over the size limit, compressed or inflated.
     pub messages_too_large: u64,
-    /// Requests refused because too many request bytes of the connection or the core were buffered.
+    /// Requests rejected because the connection or the core had too many request bytes buffered.
     pub bodies_refused: u64,
     /// Requests with wrong framing, compression or number of messages.
     pub requests_malformed: u64,
@@ -32,7 +32,7 @@ pub struct Counters {
 
 /// What the connections of one core share.
 pub struct Codec {
-    /// The same for HTTP/2, with its own counters.
+    /// The shared HTTP/2 state, with its own counters.
     pub http2: http2::Core,
     /// Counters.
     pub counters: Counters,
@@ -44,7 +44,7 @@ pub struct Codec {
     pub(super) inflated: Vec<u8>,
     /// Buffer for the header blocks of failures.
     pub(super) block: Vec<u8>,
-    /// Boxed, because a call holds its buffer in a box.
+    /// Reusable buffers. Boxed, because a call holds its buffer in a box.
     #[allow(clippy::vec_box)]
     spare: Vec<Box<Gather>>,
 }

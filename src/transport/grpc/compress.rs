@@ -1,4 +1,4 @@
-//! Compressed requests (gzip). Answers are never compressed, as in Nacos.
+//! Compressed requests (gzip). Responses are never compressed, as in Nacos.
 
 use std::io::Read;
 
@@ -28,7 +28,7 @@ impl Encoding {
 /// Why a message cannot be inflated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InflateError {
-    /// Not gzip, or damaged.
+    /// Not gzip, or corrupt.
     Damaged,
     /// Larger than the message limit. Inflating stopped there.
     TooLarge,

@@ -1,9 +1,9 @@
-//! One client connection: received bytes become calls, answers and pushes become bytes to send.
-//! Runs on the home core.
+//! One client connection: decodes received bytes into calls, and encodes responses and pushes. Runs
+//! on the home core.
 //!
-//! [`Connection::receive`] passes complete messages to a [`Service`], which must not answer from
-//! there. The caller answers afterwards with [`Connection::reply`] and similar methods, so nothing
-//! is re-entered. Invalid calls are answered here and never reach the service.
+//! [`Connection::receive`] passes complete messages to a [`Service`], which must not respond from
+//! the callback. The caller responds afterwards with [`Connection::reply`] and similar methods, so
+//! nothing is re-entered. Invalid calls are rejected here and never reach the service.
 //! [`Connection::release`] must be the last call, because interned fields and buffered bytes are
 //! counted per core.
 
@@ -20,11 +20,11 @@ use crate::http2::{self, Body, Closed, End, ErrorCode, Event};
 pub use crate::http2::Sent as Outcome;
 pub use crate::http2::hpack::Block;
 
-/// Receives the calls of a connection. Answers are sent after `receive` has returned.
+/// Receives the calls of a connection. Responses are sent after `receive` has returned.
 pub trait Service {
-    /// The method of a path; `None` is answered UNIMPLEMENTED.
+    /// Resolves a path to a method; `None` fails the call with UNIMPLEMENTED.
     fn route(&mut self, path: &[u8]) -> Option<Method>;
-    /// A call has begun. `fields` are those of its head that HTTP/2 itself does not need.
+    /// A call has started. `fields` are the request headers that HTTP/2 itself does not need.
     fn begun<'h>(
         &mut self,
         _stream: u32,
@@ -32,18 +32,18 @@ pub trait Service {
         _fields: impl Iterator<Item = (&'h [u8], &'h [u8])>,
     ) {
     }
-    /// The head of the response of a stream that opens.
+    /// The response headers to send when a bidirectional stream opens.
     fn head(&mut self, _stream: u32) -> Block<'_> {
         Block::Head
     }
-    /// The next message came compressed.
+    /// Signals that the next message was received compressed.
     fn inflated(&mut self, _stream: u32) {}
     /// A complete, inflated message. For a unary call it is the only one, and the request has
     /// ended.
     fn message(&mut self, stream: u32, method: Method, message: &[u8]);
     /// The client has ended its side of a bidirectional stream; the service should finish it.
     fn half_closed(&mut self, stream: u32, method: Method);
-    /// A call has ended without an answer: cancelled, invalid, or timed out. The service should
+    /// A call has ended without a response: cancelled, invalid, or timed out. The service should
     /// stop working on it. May be called for a call without any message.
     fn reset(&mut self, stream: u32, method: Method);
 }
@@ -51,7 +51,7 @@ pub trait Service {
 /// The result of `receive`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Progress {
-    /// A frame or a unary request is incomplete. Acknowledge it at once (TCP_QUICKACK): some
+    /// A frame or a unary request is incomplete. Acknowledge it immediately (TCP_QUICKACK): some
     /// clients send head and body as two small writes and wait for the acknowledgement in between.
     pub incomplete: bool,
 }
@@ -72,7 +72,7 @@ pub struct Connection {
 pub const CONNECTION_BYTES_MAX: usize = 176;
 const _: () = assert!(size_of::<Connection>() <= CONNECTION_BYTES_MAX);
 
-/// What a request head leads to, without borrowed text.
+/// How to handle a request, decided from its headers. Borrows nothing from them.
 enum Verdict {
     Call { method: Method, encoding: super::compress::Encoding, timeout_ms: u32 },
     Fail(Status, String),
@@ -99,8 +99,8 @@ impl Connection {
     /// Handles received bytes, at most one receive buffer, and passes complete messages to the
     /// service.
     ///
-    /// `out` holds this connection's bytes that the socket has not been given yet; answers to
-    /// control frames and refusals are appended. After an error, flush `out`, close, and call
+    /// `out` holds this connection's bytes that have not been written to the socket yet; responses
+    /// to control frames and rejections are appended. After an error, flush `out`, close, and call
     /// `release`.
     pub fn receive(
         &mut self,
@@ -198,7 +198,7 @@ impl Connection {
         }
     }
 
-    /// Tells the client to open no more calls on this connection; open ones continue.
+    /// Sends GOAWAY: the client must start no more calls on this connection; open ones continue.
     pub fn go_away(&mut self, debug: &str, out: &mut Vec<u8>) {
         self.http2.go_away(debug, out);
     }
@@ -244,8 +244,8 @@ impl Connection {
         self.http2.held_bytes()
     }
 
-    /// Sets the number of bytes that were given to the socket but not sent yet, and appends waiting
-    /// output to `out` if there is room again. So call it after each flush of `out` while
+    /// Sets the number of bytes that were written to the socket but not sent yet, and appends
+    /// pending output to `out` if there is capacity again. Call it after each flush of `out` while
     /// [`Self::pending_bytes`] > 0.
     pub fn set_backlog(&mut self, bytes: usize, codec: &mut Codec, out: &mut Vec<u8>) {
         self.http2.set_backlog(bytes, &mut codec.http2, out);
@@ -275,7 +275,7 @@ impl Connection {
     }
 }
 
-/// Decides about the last decoded request head.
+/// Routes the last decoded request head.
 fn verdict(codec: &mut Codec, service: &mut impl Service) -> Verdict {
     match call::read_head(&codec.http2.head, &codec.http2.atoms) {
         Asked::Call { path, encoding, timeout_ms } => match service.route(path) {

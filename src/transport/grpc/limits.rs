@@ -15,7 +15,7 @@ pub const CORE_BODY_BYTES_MAX: usize = 320 << 20;
 pub const REQUEST_MS: u32 = 60_000;
 /// Maximum length of `grpc-message` before percent-encoding; it is sent in a header list.
 pub const STATUS_TEXT_BYTES_MAX: usize = 1_024;
-/// The longest `grpc-timeout` that is observed: a day. Above: no deadline.
+/// The longest `grpc-timeout` that is enforced: a day. Above: no deadline.
 pub const TIMEOUT_MS_MAX: u64 = 86_400_000;
 /// Message buffers that a core keeps for reuse.
 pub const SPARE_BUFFERS_MAX: usize = 64;
@@ -32,7 +32,7 @@ const _: () = assert!(CORE_BODY_BYTES_MAX >= CONNECTION_BODY_BYTES_MAX);
 pub struct PlainPath {
     /// Exact path.
     pub path: Vec<u8>,
-    /// The text of the answer.
+    /// The response body.
     pub body: bytes::Bytes,
 }
 

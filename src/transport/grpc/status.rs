@@ -17,9 +17,9 @@ pub enum Status {
     InvalidArgument = 3,
     /// The deadline has passed.
     DeadlineExceeded = 4,
-    /// The requested thing does not exist.
+    /// The requested entity does not exist.
     NotFound = 5,
-    /// It exists already.
+    /// The entity already exists.
     AlreadyExists = 6,
     /// Not allowed.
     PermissionDenied = 7,

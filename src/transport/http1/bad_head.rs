@@ -1,5 +1,5 @@
-//! Error texts for requests whose head cannot be parsed. hyper responds with a bare status; this
-//! module adds a text that says what is wrong, and where.
+//! Error messages for requests whose head cannot be parsed. hyper responds with a bare status; this
+//! module adds a body that explains what is wrong, and where.
 //!
 //! The text is found by examining the input again: bytes that hyper did not consume are still in
 //! its buffer. A consumed head with an invalid target is taken from the core's receive buffer, if
@@ -16,7 +16,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
-/// Characters of a name that are repeated to the client.
+/// Maximum number of characters of a name that are echoed to the client.
 const SHOWN_CHARS_MAX: usize = 64;
 
 const END: &[u8] = b"\r\n\r\n";
@@ -196,7 +196,7 @@ fn lines(head: &[u8]) -> impl Iterator<Item = &[u8]> {
     head.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line))
 }
 
-/// Method, target and version. A target with unescaped blanks is kept whole.
+/// Method, target and version. A target with unescaped spaces is not split.
 fn request_line(line: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
     const VERSION: &[u8] = b" HTTP/";
     let blank = line.iter().position(|byte| *byte == b' ')?;

@@ -12,12 +12,12 @@ use std::rc::Rc;
 /// Why a body was not read completely.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BodyRefusal {
-    /// Longer than the limit; nothing beyond it was kept. Answer 413.
+    /// Longer than the limit; nothing beyond it was kept. Respond with 413.
     TooLong,
-    /// The client sent something other than it announced, or disconnected.
+    /// The body does not match its declared framing, or the client disconnected.
     Broken,
-    /// The bodies of this core use up their shared budget, too many uploads are unfinished, or
-    /// memory is low. Answer 503.
+    /// The core's body budget is exhausted, too many uploads are unfinished, or memory is low.
+    /// Respond with 503.
     NoRoom,
 }
 
@@ -33,12 +33,12 @@ impl Room {
         Self { left: Rc::new(Cell::new(bytes)), whole: bytes }
     }
 
-    /// Bytes of all bodies held now.
+    /// Total size of the bodies that are currently buffered.
     pub fn taken(&self) -> usize {
         self.whole - self.left.get()
     }
 
-    /// Takes `bytes` more for a body that then has `body_bytes`.
+    /// Reserves `bytes` more for a body whose size is then `body_bytes`.
     fn take(&self, bytes: usize, body_bytes: usize) -> bool {
         let fits = self.taken() + bytes <= upload::usable(self.whole, body_bytes);
         if fits {
@@ -73,10 +73,10 @@ impl Drop for BufferedBody {
 }
 
 /// Like [`read`], within the shared budget of the core. Bytes are counted as they arrive, not as
-/// announced: a client cannot reserve memory with a header.
+/// declared, so a client cannot reserve memory with a header.
 ///
 /// # Errors
-/// See [`BodyRefusal`].
+/// See [`BodyError`].
 pub async fn read_within<B>(
     body: B,
     bytes_max: usize,
@@ -98,10 +98,11 @@ where
     Ok(kept)
 }
 
-/// Reads a body of at most `bytes_max` bytes. A body that announces more is refused unread.
+/// Reads a body of at most `bytes_max` bytes. A body that declares more is rejected without being
+/// read.
 ///
 /// # Errors
-/// See [`BodyRefusal`].
+/// See [`BodyError`].
 pub async fn read<B>(body: B, bytes_max: usize) -> Result<Bytes, BodyRefusal>
 where
     B: Body<Data = Bytes> + Unpin,
@@ -134,7 +135,7 @@ where
         if !(is_exempt || upload.grow_to(received)) || !has_room(data.len()) {
             return Err(BodyRefusal::NoRoom);
         }
-        // A body of one piece, the common case, is not copied.
+        // A single-chunk body, the common case, is not copied.
         match first.take() {
             None if joined.is_empty() => first = Some(data),
             earlier => {

@@ -25,7 +25,7 @@ pub fn iso_date(unix_ms: u64) -> String {
     format!("{date}T{time}+00:00")
 }
 
-/// Unix milliseconds in UTC for people to read: `2026-11-21 12:44:16.831`.
+/// Unix milliseconds as a human-readable UTC time: `2026-11-21 12:44:16.831`.
 pub fn plain_date(unix_ms: u64) -> String {
     let (date, time) = date_and_time(unix_ms);
     format!("{date} {time}")

@@ -1,7 +1,6 @@
 //! Parameters of a request: from its query, a urlencoded body or a multipart body.
 //!
-//! If a name occurs twice, the first one counts, and the query comes before the body, as in
-//! servlets.
+//! If a name occurs twice, the first one wins, and the query comes before the body, as in servlets.
 
 use bytes::Bytes;
 use memchr::{memchr, memchr2, memmem};
@@ -9,23 +8,23 @@ use nacre_runtime::executor::cooperate;
 use std::borrow::Cow;
 use std::fmt;
 
-/// Parameters of one request; more are refused with 400.
+/// Maximum parameters per request; more are rejected with 400.
 pub const PARAMETERS_MAX: usize = 1_024;
 
-/// Parts of one multipart body; more are refused with 400.
+/// Maximum parts per multipart body; more are rejected with 400.
 pub const PARTS_MAX: usize = 64;
 
 /// Bytes that are decoded in one slice: about a tenth of a millisecond.
 pub const SLICE_BYTES: usize = 64 << 10;
 
-/// Characters of a parameter's name that are repeated to the client.
+/// Maximum number of characters of a parameter's name that are echoed to the client.
 const SHOWN_CHARS_MAX: usize = 64;
 
 /// Why a text cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Fault {
     what: What,
-    /// Position of the wrong character; the first is 1.
+    /// Position of the invalid character, starting at 1.
     at: usize,
 }
 
@@ -51,16 +50,16 @@ impl fmt::Display for Fault {
     }
 }
 
-/// Why parameters cannot be read. Answer 400 with this text.
+/// Why parameters cannot be parsed. Respond with 400 and this text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Malformed {
-    /// The value of the parameter with this name.
+    /// The value of the named parameter is invalid.
     Value(String, Fault),
-    /// The name of the parameter at this position.
+    /// The name of the parameter at this position is invalid.
     Name(usize, Fault),
     TooManyParameters,
     TooManyParts,
-    /// The body's structure is wrong; the text says how.
+    /// The multipart structure is invalid; the text describes how.
     Multipart(&'static str),
 }
 
@@ -96,7 +95,7 @@ impl<'a> Form<'a> {
     /// Adds the pairs of a query or of a urlencoded body.
     ///
     /// # Errors
-    /// See [`Malformed`].
+    /// See [`FormError`].
     pub fn add(&mut self, text: &'a [u8]) -> Result<(), Malformed> {
         for pair in text.split(|byte| *byte == b'&').filter(|pair| !pair.is_empty()) {
             let (name, value) = split_at_first(b'=', pair);
@@ -110,7 +109,7 @@ impl<'a> Form<'a> {
     /// Like [`Form::add`], for a text that takes too long for one turn.
     ///
     /// # Errors
-    /// See [`Malformed`].
+    /// See [`FormError`].
     pub async fn add_in_slices(&mut self, mut text: &'a [u8]) -> Result<(), Malformed> {
         while !text.is_empty() {
             cooperate().await;
@@ -141,7 +140,7 @@ impl<'a> Form<'a> {
         Ok(())
     }
 
-    /// The value for a name. A linear search: requests have some ten parameters.
+    /// The value for a name. A linear search: requests have about ten parameters.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.0.iter().find(|(known, _)| known == name).map(|(_, value)| &**value)
     }
@@ -152,10 +151,10 @@ impl<'a> Form<'a> {
     }
 }
 
-/// Decodes form encoding: `+` is a blank, `%41` is `A`.
+/// Decodes form encoding: `+` is a space, `%41` is `A`.
 ///
 /// # Errors
-/// A broken escape, invalid UTF-8, a NUL.
+/// An invalid escape, invalid UTF-8, a NUL.
 pub fn decode(text: &[u8]) -> Result<Cow<'_, str>, Fault> {
     unescape(text, b' ')
 }
@@ -203,7 +202,7 @@ pub fn plain(text: &[u8]) -> Result<&str, Fault> {
     }
 }
 
-/// Locates the first error in text that is not plain.
+/// Locates the first NUL or invalid UTF-8 sequence.
 fn fault(text: &[u8]) -> Fault {
     let end = std::str::from_utf8(text).map_or_else(|error| error.valid_up_to(), str::len);
     let nul = text[..end].iter().position(|byte| *byte == 0);

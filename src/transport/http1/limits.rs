@@ -1,6 +1,6 @@
 //! Limits of the HTTP/1 server of one core, and what happens when one is reached.
 
-/// Connections of one core; beyond it a new connection is accepted, closed at once and counted. A
+/// Connections per core; beyond it a new connection is accepted, closed immediately and counted. A
 /// 1.x client holds one or two; gRPC clients, up to a million, use the other port.
 pub const CONNECTIONS_MAX: usize = 16_384;
 
@@ -10,7 +10,7 @@ pub const UNCHECKED_CONNECTIONS: usize = 256;
 
 /// Bytes of one request head; beyond it the response is 431 and the connection is closed. Nacos
 /// allows as much, since its clients put long lists into the query. (A target alone may have 65,534
-/// bytes: the `http` crate refuses longer ones, with 414.)
+/// bytes: the `http` crate rejects longer ones, with 414.)
 pub const HEAD_BYTES_MAX: usize = 512 * 1024;
 
 /// Bytes of all unfinished heads of one core; the connection that would exceed it is closed and
@@ -27,7 +27,7 @@ pub const IDLE_SECONDS: u16 = 60;
 /// Seconds from a request's head to its response, including the time to read the body.
 pub const ANSWER_SECONDS: u16 = 60;
 
-/// Seconds a client has to read why its request head was refused, and bytes it may still send
+/// Seconds a client has to read the error for a rejected request head, and bytes it may still send
 /// meanwhile: if the connection closed earlier, the error text could be lost.
 pub const REFUSED_SECONDS: u16 = 5;
 pub const REFUSED_BYTES_MAX: usize = 1024 * 1024;

@@ -1,5 +1,5 @@
-//! Remembers whether a socket is ready, from edge-triggered epoll events. Sockets need no system
-//! call to find out, and one `epoll_wait` serves all of them.
+//! Caches socket readiness from edge-triggered epoll events. Checking it needs no system call, and
+//! one `epoll_wait` serves all sockets.
 
 use nacre_runtime::executor::EventFlags;
 use std::cell::Cell;
@@ -14,7 +14,7 @@ pub(super) const HEARD: EventFlags =
 pub(super) struct Readiness {
     readable: Cell<bool>,
     writable: Cell<bool>,
-    /// The client sends no more, or has disconnected: reads go on until they return the end.
+    /// The client has closed its side or disconnected: reads continue until they return EOF.
     ended: Cell<bool>,
     waits_to_read: Cell<bool>,
     waits_to_write: Cell<bool>,
@@ -55,13 +55,13 @@ impl Readiness {
         self.readable.get()
     }
 
-    /// Whether the client sends no more, or has disconnected.
+    /// Whether the client has closed its side or disconnected.
     pub(super) fn has_ended(&self) -> bool {
         self.ended.get()
     }
 
-    /// A read returned everything there was. After the client's end the socket stays readable,
-    /// because no further event would announce it.
+    /// Records that a read drained the socket. After the client has closed its side the socket
+    /// stays readable, because no further event would report EOF.
     pub(super) fn has_read_all(&self) {
         self.readable.set(self.ended.get());
     }
@@ -116,7 +116,7 @@ mod tests {
             assert!(on_event.take(EventFlags::IN | end));
             on_event.has_read_all();
             assert!(on_event.may_read(), "no more word will come");
-            // The end may also arrive as an event of its own.
+            // EOF may also arrive as a separate event.
             let on_event = Readiness::default();
             on_event.has_read_all();
             assert!(!on_event.may_read());

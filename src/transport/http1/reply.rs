@@ -10,7 +10,7 @@ use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-/// A body that is complete, or whose pieces are produced while it is sent. An error in a piece
+/// A body that is complete, or whose chunks are produced while it is sent. An error in a chunk
 /// closes the connection, so the client notices that the rest is missing.
 #[derive(Default)]
 pub struct Content {
@@ -118,7 +118,7 @@ pub fn with_type(status: StatusCode, content_type: &'static str, body: impl Into
     reply
 }
 
-/// A streamed body: each piece is produced after the previous one was sent.
+/// A streamed body: each chunk is produced after the previous one was sent.
 pub fn in_pieces(
     status: StatusCode,
     content_type: &'static str,

@@ -32,9 +32,9 @@ use std::time::Duration;
 #[derive(Debug, Default)]
 pub struct Counters {
     pub accepted: Cell<u64>,
-    /// Closed at once: the connection limit was reached, or memory or descriptors are short.
+    /// Closed immediately: the connection limit was reached, or memory or file descriptors are low.
     pub refused: Cell<u64>,
-    /// The kernel refused an accept.
+    /// Failed `accept` calls.
     pub accept_errors: Cell<u64>,
     pub requests: Cell<u64>,
     /// Closed: the request head was not complete in time.
@@ -70,7 +70,7 @@ impl Server {
         Server { watches: Rc::new(Watches::new(connections_max)), tls: None }
     }
 
-    /// The same, for connections that speak TLS if this is `Some`.
+    /// Enables TLS if `tls` is `Some`.
     pub fn with_tls(self, tls: Option<Arc<tls::Port>>) -> Server {
         Server { tls, ..self }
     }
@@ -84,7 +84,7 @@ impl Server {
         self.watches.len()
     }
 
-    /// Bytes of heads that have not ended.
+    /// Bytes of unfinished request heads.
     pub fn head_bytes(&self) -> usize {
         self.watches.head_bytes()
     }
@@ -94,7 +94,7 @@ impl Server {
     /// `handle` is called once per request, on this core. Every core has a listener of its own on
     /// the same address.
     ///
-    /// An invalid listener, or an executor that is shutting down.
+    /// Fails if the listener is invalid or the executor is shutting down.
     pub async fn serve<H, F>(
         &self,
         listener: TcpListener,
@@ -190,7 +190,7 @@ enum Accepted<S, T> {
     Stream(T),
 }
 
-/// Accepts the next connection, non-blocking. `at_once` counts the accepts since the last wait.
+/// Accepts the next connection, non-blocking. `batch` counts the accepts since the last wait.
 async fn accept(listener: &Pollable<TcpListener>, at_once: &mut usize) -> io::Result<TcpStream> {
     loop {
         if *at_once < limits::ACCEPTS_AT_ONCE {
@@ -246,9 +246,10 @@ where
     });
     let mut served = http1::Builder::new()
         .max_buf_size(limits::HEAD_BYTES_MAX)
-        // A client may close its side after the request; its watch ends what takes long.
+        // A client may close its side after the request; its `Watch` then cancels long-running
+        // responses.
         .half_close(true)
-        // Deadlines are kept by `Watch`: hyper's timers must be Send, a core's are not.
+        // `Watch` enforces the deadlines: hyper's timers must be `Send`, and a core's are not.
         .header_read_timeout(None)
         .serve_connection(stream, service);
     let ended = watched(&mut served, watch).await;
@@ -267,7 +268,7 @@ fn names_a_host(request: &Request) -> bool {
     named && hosts.next().is_none()
 }
 
-/// Polls the connection until it ends or its watch says that it must.
+/// Polls the connection until it ends or its `Watch` closes it.
 async fn watched<I, S, B>(
     served: &mut http1::Connection<I, S>,
     watch: &Watch,

@@ -10,7 +10,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
-/// The bytes of a connection, in the clear or not.
+/// A plain or TLS socket.
 #[derive(Debug)]
 pub(super) enum Socket {
     Plain(TcpStream),
@@ -32,7 +32,7 @@ impl Socket {
         }
     }
 
-    /// Sends what TLS still holds.
+    /// Flushes buffered TLS output.
     fn flush(&mut self) -> io::Result<()> {
         match self {
             Self::Plain(_) => Ok(()),
@@ -53,13 +53,13 @@ impl Socket {
     }
 }
 
-/// One accepted connection. Its watch holds the waker: reads and writes of a connection belong to
+/// One accepted connection. Its `Watch` holds the waker: reads and writes of a connection belong to
 /// one task.
 #[derive(Debug)]
 pub(super) struct Stream {
     inner: Socket,
     watch: Rc<Watch>,
-    /// The last write was complete, so the next one begins with a response head or a piece of a
+    /// The last write was complete, so the next one begins with a response head or a chunk of a
     /// streamed body.
     has_written_all: bool,
     /// hyper's own response to an invalid head, held back until an error text is added.
@@ -107,7 +107,7 @@ impl Stream {
                 }
                 read => read?,
             };
-            // A short read from TLS is a short record: more may follow at once.
+            // A short read from TLS is only a short record: more may be readable already.
             if count < room && matches!(inner, Socket::Plain(_)) {
                 watch.readiness.has_read_all();
             }
@@ -131,7 +131,7 @@ impl Stream {
         written
     }
 
-    /// Writes when the socket takes something.
+    /// Calls `write` if the socket is writable.
     fn poll_ready<T>(
         &mut self,
         write: impl FnOnce(&mut Socket) -> io::Result<T>,

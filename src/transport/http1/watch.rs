@@ -36,8 +36,9 @@ pub(super) enum Verdict {
 pub(super) struct Watch {
     phase: Cell<Phase>,
     seconds_left: Cell<u16>,
-    /// The response takes long, so the connection ends when the client closes its side. Otherwise
-    /// the response is still sent: `printf … | nc -N` closes its side right after the request.
+    /// The response is long-running, so the connection ends when the client closes its side.
+    /// Otherwise the response is still sent: `printf … | nc -N` closes its side right after the
+    /// request.
     is_long: Cell<bool>,
     /// Bytes of the unfinished head, also counted in [`Watches::head_bytes`].
     head_bytes: Cell<usize>,
@@ -58,7 +59,7 @@ pub(super) struct Watches {
     /// Receive buffer, shared by all connections: it holds bytes until hyper takes them. It is
     /// allocated and zeroed once, not for each read.
     page: RefCell<Box<[u8]>>,
-    /// The connection whose bytes are in `page`, and how many.
+    /// The connection whose bytes are in `buffer`, and how many.
     lent: Cell<(u64, usize)>,
     pub(super) counters: Counters,
 }
@@ -132,7 +133,7 @@ impl Watches {
         }
     }
 
-    /// Ends every connection: after its current response, or at once with `Expired`.
+    /// Ends every connection: after its current response, or immediately with `Expired`.
     pub(super) fn end_all(&self, verdict: Verdict) {
         for watch in self.live.borrow().values() {
             watch.end(verdict);
@@ -152,7 +153,7 @@ impl Listener for Watch {
 }
 
 impl Watch {
-    /// Ends a long response when the client has closed its side.
+    /// Cancels a long-running response if the client has closed its side.
     fn end_if_left(&self) {
         if self.is_long.get() && self.readiness.has_ended() {
             self.end(Verdict::Expired);
@@ -166,8 +167,8 @@ impl Watch {
         }
     }
 
-    /// Whether to go on. Stores `waker`, which is woken when that changes or when the socket is
-    /// ready for what the connection waits for.
+    /// Whether the connection may stay open. Stores `waker`, which is woken when that changes or
+    /// when the socket becomes ready for the pending operation.
     pub(super) fn verdict(&self, waker: &Waker) -> Verdict {
         let mut kept = self.waker.borrow_mut();
         if !kept.as_ref().is_some_and(|kept| kept.will_wake(waker)) {
@@ -199,7 +200,7 @@ impl Watch {
         read(&mut self.all.page.borrow_mut())
     }
 
-    /// Notes that the buffer now holds this many bytes of this connection.
+    /// Records that the buffer now holds this many bytes of this connection.
     pub(super) fn filled(&self, bytes: usize) {
         self.all.lent.set((self.id, bytes));
     }
@@ -228,7 +229,7 @@ impl Watch {
         self.turn(Phase::Idle, limits::IDLE_SECONDS);
     }
 
-    /// The request was refused: the client gets a short time to read the error.
+    /// The request was rejected: the client gets a short time to read the error.
     pub(super) fn refused(&self) {
         self.forget_head();
         self.turn(Phase::Idle, limits::REFUSED_SECONDS);
@@ -262,7 +263,7 @@ impl DeadlineExtension {
         }
     }
 
-    /// Another piece of a streamed response was sent: restarts the time to read it.
+    /// Restarts the client's read timeout after a chunk of a streamed response was sent.
     pub fn goes_on(&self) {
         if self.0.phase.get() == Phase::Idle {
             self.0.seconds_left.set(limits::IDLE_SECONDS);

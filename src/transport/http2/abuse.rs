@@ -8,7 +8,7 @@ use super::error::Reason;
 /// A class of cheap frames.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Class {
-    /// PING and SETTINGS: each requires an answer.
+    /// PING and SETTINGS: each requires an acknowledgement.
     Control,
     /// WINDOW_UPDATE, PRIORITY, GOAWAY, unknown frames and frames for closed streams.
     Idle,
@@ -28,8 +28,8 @@ struct Budget {
     reason: Reason,
 }
 
-/// Budgets, by [`Class`]. A BDP estimator pings once a round trip while data flows; a client may
-/// send a WINDOW_UPDATE for every frame twice; a client that gives up cancels its open streams, at
+/// Budgets, by [`Class`]. A BDP estimator pings once per round trip while data flows; a client may
+/// send two WINDOW_UPDATEs for every frame; a client that gives up cancels its open streams, at
 /// most the stream limit.
 const BUDGETS: [Budget; 5] = [
     Budget { burst: 1_000, per_second: 100, per_message: 2, reason: Reason::ControlFlood },

@@ -1,7 +1,7 @@
 //! One connection, server side, as a synchronous state machine: bytes in, frames out (RFC 9113).
 //!
 //! The caller passes the received bytes and calls [`Connection::next`] until it returns `None`. It
-//! handles each event before it asks for the next, so it can write answers in between.
+//! handles each event before fetching the next, so it can write responses in between.
 //!
 //! Invariants:
 //! * every byte is parsed once;
@@ -53,7 +53,7 @@ pub enum Event<'i, C> {
     Reset {
         /// Stream.
         stream: u32,
-        /// The data that the layer above had stored with the stream.
+        /// The per-stream state of the layer above.
         call: C,
     },
 }
@@ -85,9 +85,9 @@ const SETTINGS_ACKED: u8 = 2;
 const GOING_AWAY: u8 = 4;
 const CLOSED: u8 = 8;
 const PING_SENT: u8 = 16;
-/// Something is incomplete, since `waiting_ms`.
+/// A frame or header block has been incomplete since `waiting_ms`.
 const WAITING: u8 = 32;
-/// Output cannot be sent, since `stuck_ms`.
+/// Output has been blocked since `stuck_ms`.
 const STUCK: u8 = 64;
 
 /// One connection, on its home core. `C` is what the layer above stores with a stream.
@@ -177,7 +177,7 @@ impl<C: Default> Connection<C> {
         &mut self.streams
     }
 
-    /// Bytes of heap an idle connection of this kind holds.
+    /// Heap bytes of this connection, excluding pending output.
     pub fn heap_bytes(&self) -> usize {
         let partial = self.partial.as_ref().map_or(0, |partial| {
             size_of::<Partial>() + partial.frame.capacity() + partial.block.capacity()
@@ -185,8 +185,8 @@ impl<C: Default> Connection<C> {
         self.streams.heap_bytes() + self.table.heap_bytes() + partial
     }
 
-    /// Returns what belongs to the core. Must be the last call. Yields the data stored with the
-    /// streams.
+    /// Releases the resources that are accounted per core. Must be the last call. Yields the data
+    /// stored with the streams.
     pub fn release(&mut self, core: &mut Core) -> impl Iterator<Item = (u32, C)> + use<C> {
         self.flags |= CLOSED;
         self.table.release(&mut core.atoms);
@@ -199,8 +199,8 @@ impl<C: Default> Connection<C> {
 
     /// The next event in `input`, which is advanced; `None` when all of it was used.
     ///
-    /// Appends answers to control frames to `out`. After an error `out` ends with a GOAWAY, and the
-    /// rest of the input must be dropped.
+    /// Appends responses to control frames to `out`. After an error `out` ends with a GOAWAY, and
+    /// the rest of the input must be dropped.
     pub fn next<'i>(
         &mut self,
         input: &mut &'i [u8],

@@ -9,9 +9,7 @@ use nacre_runtime::heap;
 
 /// What the connections of one core share.
 pub struct Core {
-    /// Limits.
     pub limits: Limits,
-    /// Counters.
     pub counters: Counters,
     /// Interned header fields.
     pub atoms: Atoms,
@@ -21,7 +19,7 @@ pub struct Core {
     /// before each call.
     pub now_ms: u32,
     pub(super) held: HeldMemory,
-    /// How much more waiting output may be copied before connections get one frame at a time.
+    /// How much more pending output may be copied before connections get one frame at a time.
     pub(super) copy_budget: usize,
     pub(super) repeat: Repeat,
     pub(super) strings: Strings,
@@ -29,7 +27,7 @@ pub struct Core {
 }
 
 impl Core {
-    /// `head` and `done` are the header fields and the trailers of successful answers.
+    /// `head` and `done` are the header fields and the trailers of successful responses.
     pub fn new(limits: Limits, head: &[(&str, &str)], done: &[(&str, &str)]) -> Self {
         Self {
             limits: limits.within_bounds(),
@@ -45,13 +43,13 @@ impl Core {
         }
     }
 
-    /// Memory of the responses that wait on all connections of the core. A shared body counts once.
+    /// Memory of the pending responses of all connections of the core. A shared body counts once.
     pub fn held_bytes(&self) -> usize {
         self.held.bytes()
     }
 
     /// Sets the number of bytes in the send buffers of all connections, which limits how much
-    /// waiting output is copied there. Call it once per event-loop iteration.
+    /// pending output is copied there. Call it once per event-loop iteration.
     pub fn set_total_backlog(&mut self, bytes: usize) {
         // Copies must not exhaust the memory budget, which would close clients that do read. A
         // growing buffer may take twice its length.

@@ -6,11 +6,11 @@
 pub enum ErrorCode {
     /// Graceful end.
     NoError = 0x0,
-    /// A rule without a code of its own was broken.
+    /// A protocol violation without a more specific code.
     Protocol = 0x1,
-    /// An error of the sender of this code.
+    /// An internal error of the sender.
     Internal = 0x2,
-    /// More than the window allowed.
+    /// The flow-control window was exceeded.
     FlowControl = 0x3,
     /// SETTINGS were not acknowledged in time.
     SettingsTimeout = 0x4,
@@ -88,11 +88,11 @@ reasons! {
     ProvokedResets = "provoked_resets", EnhanceYourCalm;
     /// Too many empty DATA frames.
     EmptyDataFlood = "empty_data_flood", EnhanceYourCalm;
-    /// The client sends requests while too many answers are unread.
+    /// The client sends requests while too many responses are unread.
     Unread = "answers_unread", EnhanceYourCalm;
-    /// Too much output waits for the client.
+    /// Too much output is pending for the client.
     HeldTooMuch = "held_too_much", EnhanceYourCalm;
-    /// Output has waited for too long.
+    /// Output has been pending for too long.
     TooSlow = "too_slow", EnhanceYourCalm;
     /// A keep-alive PING was not answered.
     KeepAlive = "keep_alive_timeout", NoError;

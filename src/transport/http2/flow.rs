@@ -36,8 +36,8 @@ impl SendWindow {
     }
 }
 
-/// Bytes received since the last WINDOW_UPDATE. All input is consumed at once, so no more state is
-/// needed: the layer above limits the size of bodies, not flow control.
+/// Bytes received since the last WINDOW_UPDATE. All input is consumed immediately, so no more state
+/// is needed: the layer above limits the size of bodies, not flow control.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct ReceiveWindow(u32);
 

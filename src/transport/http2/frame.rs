@@ -1,10 +1,10 @@
-//! The frame format (RFC 9113, 4 and 6): the nine-byte head, and the frames that a server writes.
+//! The frame format (RFC 9113, 4 and 6): the nine-byte header, and the frames that a server writes.
 
 use super::error::ErrorCode;
 
 /// What a client sends before its first frame.
 pub const PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-/// Bytes of a frame head.
+/// Size of a frame header.
 pub const HEAD_BYTES: usize = 9;
 /// The maximum payload in both directions; the protocol's initial value, never raised.
 pub const FRAME_BYTES_MAX: usize = 16_384;
@@ -30,7 +30,7 @@ pub enum Kind {
     Headers = 0x1,
     /// Deprecated, still sent.
     Priority = 0x2,
-    /// Ends a stream at once.
+    /// Terminates a stream immediately.
     RstStream = 0x3,
     /// The sender's settings.
     Settings = 0x4,
@@ -66,7 +66,7 @@ impl Kind {
     }
 }
 
-/// The head of a frame.
+/// A frame header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Frame {
     /// Bytes of payload.
@@ -80,7 +80,7 @@ pub struct Frame {
 }
 
 impl Frame {
-    /// Reads a frame head; `None` while fewer than [`HEAD_BYTES`] are there.
+    /// Parses a frame header; `None` if fewer than [`HEAD_BYTES`] are available.
     pub fn parse(input: &[u8]) -> Option<Self> {
         let head = input.first_chunk::<HEAD_BYTES>()?;
         Some(Self {
@@ -97,7 +97,7 @@ impl Frame {
     }
 }
 
-/// Encodes a frame head.
+/// Encodes a frame header.
 pub fn head(bytes: usize, kind: Kind, flags: u8, stream: u32) -> [u8; HEAD_BYTES] {
     debug_assert!(bytes <= FRAME_BYTES_MAX);
     let [_, length @ ..] = (bytes as u32).to_be_bytes();
@@ -105,7 +105,7 @@ pub fn head(bytes: usize, kind: Kind, flags: u8, stream: u32) -> [u8; HEAD_BYTES
     [length[0], length[1], length[2], kind as u8, flags, id[0], id[1], id[2], id[3]]
 }
 
-/// Appends a frame head.
+/// Appends a frame header.
 pub fn write_head(out: &mut Vec<u8>, bytes: usize, kind: Kind, flags: u8, stream: u32) {
     out.extend_from_slice(&head(bytes, kind, flags, stream));
 }

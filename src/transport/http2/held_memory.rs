@@ -1,5 +1,5 @@
-//! Accounts for the memory of a core's waiting output. A body that waits on many connections is one
-//! allocation, so it counts once.
+//! Accounts for the memory of a core's pending output. A body that is pending on many connections
+//! is one allocation, so it counts once.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -10,7 +10,7 @@ use bytes::Bytes;
 /// Capacity that the table keeps when it is empty.
 const BODIES_KEPT: usize = 64;
 
-/// A part of waiting output. It counts in full until its last byte is sent.
+/// A chunk of pending output. It counts in full until its last byte is sent.
 #[derive(Debug)]
 pub struct Chunk {
     bytes: Bytes,
@@ -20,7 +20,7 @@ pub struct Chunk {
 }
 
 impl Chunk {
-    /// The bytes that still wait.
+    /// The bytes that have not been sent yet.
     pub fn unsent(&self) -> &[u8] {
         &self.bytes[self.sent..]
     }

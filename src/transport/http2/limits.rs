@@ -14,9 +14,9 @@ pub const WINDOW_BYTES_MAX: i64 = (1 << 31) - 1;
 /// Streams that a client may have open. gRPC clients queue further calls; a stream costs about 60
 /// bytes.
 pub const STREAMS_MAX: u32 = 256;
-/// The announced limit of a header list, as in Nacos.
+/// The advertised limit of a header list, as in Nacos.
 pub const HEADER_LIST_BYTES: u32 = 8_192;
-/// The enforced limit of a header list. Above: answered 431, nothing is kept.
+/// The enforced limit of a header list. Above: the response is 431, and nothing is kept.
 pub const HEADER_LIST_BYTES_MAX: usize = 16_384;
 /// A larger header list is an attack: 16 KiB of one-byte references to a large entry.
 pub const HEADER_BOMB_BYTES: usize = 256 * 1024;
@@ -24,21 +24,22 @@ pub const HEADER_BOMB_BYTES: usize = 256 * 1024;
 pub const HEADER_BLOCK_BYTES_MAX: usize = 16_384;
 /// Frames of one header block. A client that fills its frames needs two.
 pub const HEADER_BLOCK_FRAMES_MAX: u16 = 64;
-/// Memory for interned header fields on a core. Known fields cost nothing more, and 64 MiB are
-/// enough for 6,000 connections that fill their tables with their own short fields. Above: such a
-/// connection is closed.
+/// Memory for interned header fields on a core. Fields that are already interned cost nothing more,
+/// and 64 MiB are enough for 6,000 connections that fill their tables with their own short fields.
+/// Above: such a connection is closed.
 pub const ATOM_BYTES_MAX: usize = 64 << 20;
-/// Output written ahead of the socket. Above: DATA waits, as shared slices.
+/// Output written ahead of the socket. Above: DATA is queued, as shared slices.
 pub const OUT_BYTES_MAX: usize = 256 * 1024;
-/// The same for all connections of a core. Above: each writes only one frame ahead, so that a body
-/// that is sent to thousands of slow readers is not copied for each of them.
+/// Output written ahead of the sockets by all connections of a core. Above: each writes only one
+/// frame ahead, so that a body that is sent to thousands of slow readers is not copied for each of
+/// them.
 pub const CORE_OUT_BYTES_MAX: usize = 4 << 20;
 /// Further output of frames outside flow control. Above: the connection is closed.
 pub const OUT_CONTROL_BYTES_MAX: usize = 64 * 1024;
 /// Output that waits for flow control or a slow socket. Above: the connection is closed. Larger
 /// than the largest message.
 pub const HELD_BYTES_MAX: usize = 16 << 20;
-/// Memory of a core's waiting output, where a shared body counts once. Above: the connection that
+/// Memory of a core's pending output, where a shared body counts once. Above: the connection that
 /// adds to it is closed.
 pub const CORE_HELD_BYTES_MAX: usize = 512 << 20;
 /// Time limit for the preface and the first SETTINGS.
@@ -47,11 +48,11 @@ pub const PREFACE_MS: u32 = 5_000;
 pub const FRAME_MS: u32 = 10_000;
 /// Time limit for acknowledging the server's SETTINGS.
 pub const SETTINGS_ACK_MS: u32 = 10_000;
-/// How long waiting output, or a full socket, may make no progress.
+/// How long pending output, or a full socket, may make no progress.
 pub const HELD_MS: u32 = 30_000;
-/// Silence after which the server sends a PING; 0 is never. Nacos uses two hours.
+/// Idle time after which the server sends a PING; 0 disables it. Nacos uses two hours.
 pub const KEEP_ALIVE_MS: u32 = 7_200_000;
-/// Time limit for answering that PING.
+/// Time limit for acknowledging a keep-alive PING.
 pub const KEEP_ALIVE_ANSWER_MS: u32 = 20_000;
 
 const _: () = assert!(HEADER_LIST_BYTES as usize <= HEADER_LIST_BYTES_MAX);
@@ -66,11 +67,11 @@ pub struct Limits {
     pub streams_max: u32,
     /// See [`ATOM_BYTES_MAX`].
     pub atom_bytes_max: usize,
-    /// See [`HELD_BYTES_MAX`].
+    /// See [`PENDING_BYTES_MAX`].
     pub held_bytes_max: usize,
-    /// See [`CORE_HELD_BYTES_MAX`].
+    /// See [`CORE_PENDING_BYTES_MAX`].
     pub core_held_bytes_max: usize,
-    /// See [`HELD_MS`].
+    /// See [`STALL_MS`].
     pub held_ms: u32,
     /// See [`PREFACE_MS`].
     pub preface_ms: u32,
@@ -80,17 +81,18 @@ pub struct Limits {
     pub settings_ack_ms: u32,
     /// See [`KEEP_ALIVE_MS`].
     pub keep_alive_ms: u32,
-    /// See [`KEEP_ALIVE_ANSWER_MS`].
+    /// See [`KEEP_ALIVE_ACK_MS`].
     pub keep_alive_answer_ms: u32,
 }
 
 /// The maximum of the stream counter of a connection.
 const STREAMS_CEILING: u32 = 65_535;
-/// The longest time that a 32-bit clock in milliseconds can tell from a past time: 12 days.
+/// The longest duration that a wrapping 32-bit millisecond clock can distinguish from a past time:
+/// 12 days.
 const TIME_MS_CEILING: u32 = 1 << 30;
 
 impl Limits {
-    /// Lowers values that the fields of a connection cannot hold.
+    /// Clamps the values to what the fields of a connection can hold.
     pub fn within_bounds(self) -> Self {
         Self {
             streams_max: self.streams_max.min(STREAMS_CEILING),

@@ -24,7 +24,7 @@ pub struct PeerSettings {
     pub header_table_bytes: Option<u32>,
     /// The initial window of every stream.
     pub initial_window: Option<u32>,
-    /// How many calls a client may have under way.
+    /// The maximum number of concurrent streams.
     pub streams_max: Option<u32>,
 }
 

@@ -21,7 +21,7 @@ pub const LENGTH_UNKNOWN: u32 = u32::MAX;
 pub const REMOTE_CLOSED: u8 = 1;
 /// The server has ended its side.
 pub const LOCAL_CLOSED: u8 = 2;
-/// The end of the response is queued behind waiting DATA.
+/// The end of the response is queued behind pending DATA.
 pub const END_QUEUED: u8 = 4;
 /// The response HEADERS were sent.
 pub const HEAD_SENT: u8 = 8;
@@ -37,10 +37,10 @@ pub enum End<'a> {
     Trailers(super::hpack::Block<'a>),
 }
 
-/// What follows waiting output.
+/// What follows pending output.
 #[derive(Debug)]
 pub enum HeldEnd {
-    /// Unknown yet.
+    /// Not known yet.
     Open,
     /// END_STREAM on the last DATA frame.
     Stream,
@@ -55,7 +55,7 @@ pub enum HeldEnd {
 pub struct Held {
     /// The data, in order.
     pub chunks: VecDeque<Chunk>,
-    /// Their unsent bytes.
+    /// Unsent bytes of all chunks.
     pub bytes: usize,
     /// What follows the data.
     pub end: HeldEnd,
@@ -74,7 +74,7 @@ pub struct Stream<C> {
     pub length_left: u32,
     /// [`REMOTE_CLOSED`], [`LOCAL_CLOSED`], [`END_QUEUED`], [`HEAD_SENT`].
     pub flags: u8,
-    /// Waiting output.
+    /// Pending output.
     pub held: Option<Box<Held>>,
     /// The data of the layer above.
     pub call: C,
@@ -117,7 +117,7 @@ impl<C> Streams<C> {
 
     /// The position of a stream; valid until one is removed.
     pub fn position(&self, id: u32) -> Option<usize> {
-        // Answers mostly concern the last stream, or one of few.
+        // Most responses are for the last stream, or there are only a few streams.
         match self.list.last() {
             Some(last) if last.id == id => Some(self.list.len() - 1),
             _ => self.list.binary_search_by_key(&id, |stream| stream.id).ok(),
@@ -189,7 +189,7 @@ impl<C> Streams<C> {
 /// Marks a stream that the server reset.
 const BY_US: u32 = 1 << 31;
 
-/// The last few closed streams, to tell an error of the peer from a frame that was in flight.
+/// The last few closed streams, to distinguish a peer's error from a frame that was in flight.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct Departed {
     ids: [u32; 4],

@@ -154,7 +154,7 @@ impl<T: Transport> Transport for DeadlineTransport<T> {
     fn await_input(&mut self, timeout: NextTimeout) -> Result<bool, Error> {
         let timeout = self.limit(timeout)?;
         self.inner.await_input(timeout).map_err(|error| match error {
-            // `ureq` would take a reset for the end of a body that has no declared length.
+            // `ureq` would treat a reset as the end of a body that has no declared length.
             Error::Io(error) if error.kind() == ErrorKind::ConnectionReset => {
                 io::Error::other(error).into()
             }

@@ -1,4 +1,4 @@
-//! TLS from this node to a database: what the server's certificate must prove.
+//! Client-side TLS for database connections: verification of the server's certificate.
 
 use super::ConfigError;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -10,34 +10,34 @@ use rustls::{
 };
 use std::sync::Arc;
 
-/// What a server's certificate must prove.
+/// How strictly the server's certificate is verified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Proof {
-    /// That one of the authorities knows the server, whatever its name.
+    /// It must chain to a trusted CA; the host name is not checked.
     Authority,
-    /// That, and that it is the server of the host that was asked for.
+    /// It must chain to a trusted CA and match the host name.
     Host,
 }
 
-/// Encrypts, whoever is at the other end.
+/// Encrypts without verifying the server's certificate.
 ///
 /// # Errors
-/// The library lacks what it needs.
+/// The crypto provider does not support the default TLS versions.
 pub fn encrypted_only() -> Result<Arc<ClientConfig>, ConfigError> {
     config(None)
 }
 
-/// Encrypts, and goes on only if the server proves this. A certificate that is itself among the
-/// authorities proves both, as people make one for a single server.
+/// Encrypts and verifies the server's certificate. A certificate that is itself a trust root passes
+/// in both modes, which supports self-signed certificates for a single server.
 ///
 /// # Errors
-/// None of the authorities can be used.
+/// None of the CA certificates is usable.
 pub fn verified(
     proof: Proof,
     authorities: Vec<CertificateDer<'static>>,
 ) -> Result<Arc<ClientConfig>, ConfigError> {
     let mut roots = RootCertStore::empty();
-    // Systems often have a few that cannot be parsed; the others count.
+    // System trust stores often have a few certificates that cannot be parsed; these are skipped.
     roots.add_parsable_certificates(authorities.iter().cloned());
     let provider = Arc::new(ring::default_provider());
     let by_authority =
@@ -64,7 +64,7 @@ struct Rules {
     by_authority: Arc<WebPkiServerVerifier>,
 }
 
-/// Without rules, any certificate will do.
+/// Accepts any certificate if it has no policy.
 #[derive(Debug)]
 struct CertVerifier {
     rules: Option<Rules>,
@@ -85,7 +85,7 @@ impl ServerCertVerifier for CertVerifier {
             return Ok(ServerCertVerified::assertion());
         }
         match rules.by_authority.verify_server_cert(own, others, name, ocsp, now) {
-            // The name is compared last: everything before was right.
+            // The name is checked last, so all other checks have passed.
             Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
             )) if rules.proof == Proof::Authority => Ok(ServerCertVerified::assertion()),

@@ -1,4 +1,4 @@
-//! A test authority, and certificates by it for a server and a client.
+//! Generates a test CA, and a server and a client certificate signed by it.
 
 use super::ConfigError;
 use rcgen::{
@@ -7,30 +7,32 @@ use rcgen::{
 };
 use std::time::Duration;
 
-/// All clients take them, and a handshake costs a quarter less than with P-384, which rcgen takes.
+/// All clients support P-256, and a handshake costs a quarter less than with P-384, rcgen's
+/// default.
 const KEYS: &SignatureAlgorithm = &PKCS_ECDSA_P256_SHA256;
 
 const DAY: Duration = Duration::from_secs(86_400);
 
-/// What platforms accept at most for a server.
+/// The longest validity that platforms accept for a server certificate.
 const VALID_DAYS: u32 = 397;
 
-/// Clocks differ.
+/// Certificates are backdated by this much to tolerate clock skew.
 const VALID_BEFORE: Duration = DAY;
 
 /// A certificate and its private key, in PEM.
 #[derive(Debug)]
 pub struct Created {
-    /// What it is for: the beginning of its files' names.
+    /// Its role, which is also the prefix of its file names.
     pub name: &'static str,
     pub certificate: String,
     pub key: String,
 }
 
-/// Makes the authority, a server's certificate for these host names and addresses, and a client's.
+/// Generates the CA, a server certificate for these host names and addresses, and a client
+/// certificate.
 ///
 /// # Errors
-/// One of the names is none.
+/// One of the names is invalid.
 pub fn create(names: &[String], since_1970: Duration) -> Result<[Created; 3], ConfigError> {
     let mut authority = params(&[], "nacre test authority", since_1970)?;
     authority.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));

@@ -1,4 +1,4 @@
-//! TLS handshakes of one port: counted by all cores, and those that failed logged now and then.
+//! TLS handshake counters of one port, shared by all cores, and rate-limited logging of failures.
 
 use nacre_runtime::executor::now;
 use std::fmt::Display;
@@ -6,14 +6,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-/// Milliseconds between two lines of the log about clients that were refused: a scanner must not
-/// fill the disk.
+/// Minimum interval between log lines about failed handshakes, so that a scanner cannot fill the
+/// disk.
 const WARN_EVERY_MS: u64 = 10_000;
 
 const VERSION_1: &str = "X.509 version 1 client certificates are not supported; reissue the \
                          certificate with an extension, such as extendedKeyUsage=clientAuth";
 
-/// The counts of one port; clones are the same.
+/// The handshake counters of one port; clones share them.
 #[derive(Debug, Clone)]
 pub struct Handshakes {
     /// The port's name in metrics and logs.
@@ -26,7 +26,7 @@ struct Counts {
     done: AtomicU64,
     refused: AtomicU64,
     since: Instant,
-    /// Milliseconds after `since` until which nothing more is logged.
+    /// Logging is suppressed until this many milliseconds after `since`.
     silent_until_ms: AtomicU64,
 }
 
@@ -41,7 +41,7 @@ impl Handshakes {
         Self { port, counts: Arc::new(counts) }
     }
 
-    /// Handshakes that succeeded, and that did not.
+    /// The numbers of successful and of failed handshakes.
     pub fn counted(&self) -> [u64; 2] {
         [&self.counts.done, &self.counts.refused].map(|count| count.load(Ordering::Relaxed))
     }
@@ -50,7 +50,7 @@ impl Handshakes {
         self.counts.done.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Counts a client that was refused, and logs why if nothing was logged for a while.
+    /// Counts a failed handshake, and logs the reason unless another was logged recently.
     pub fn note_refused(&self, peer: impl Display, why: impl Display) {
         let Counts { refused, since, silent_until_ms, .. } = &*self.counts;
         let count = refused.fetch_add(1, Ordering::Relaxed) + 1;

@@ -1,4 +1,4 @@
-//! Certificates and private keys as people have them: PEM, DER, PKCS #12.
+//! Loads certificates and private keys in the common formats: PEM, DER, PKCS #12.
 
 use super::ConfigError;
 use base64::Engine;
@@ -13,13 +13,13 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::sign::CertifiedKey;
 
-/// How a key store begins that only Java reads.
+/// The magic number of a Java key store (JKS).
 const JAVA_ONLY: [u8; 4] = [0xFE, 0xED, 0xFE, 0xED];
 
-/// How a DER file begins: with a sequence.
+/// The first byte of a DER file: the SEQUENCE tag.
 const DER: u8 = 0x30;
 
-/// A certificate, those of its authorities, and its private key.
+/// A certificate chain and its private key.
 #[derive(Debug)]
 pub struct Identity {
     pub chain: Vec<CertificateDer<'static>>,
@@ -27,10 +27,10 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// With the private key of a PEM or DER file.
+    /// Combines a chain with the private key of a PEM or DER file.
     ///
     /// # Errors
-    /// What is wrong with the key, and what was expected.
+    /// The key is invalid or cannot be decrypted.
     pub fn of_files(
         chain: Vec<CertificateDer<'static>>,
         key: &[u8],
@@ -39,16 +39,17 @@ impl Identity {
         private_key(key, password).map(|key| Self { chain, key })
     }
 
-    /// From a PKCS #12 store: the key of this name, or the first one if it is empty.
+    /// Loads from a PKCS #12 store the key with the alias `name`, or the first key if `name` is
+    /// empty.
     ///
     /// # Errors
-    /// The store is of another kind, the password is wrong, or there is no such key.
+    /// The store is not PKCS #12, the password is wrong, or there is no such key.
     pub fn of_store(store: &[u8], password: &str, name: &str) -> Result<Self, ConfigError> {
         let store = open(store, password)?;
         let entry = match name {
             "" => store.private_key_chain().map(|(_, chain)| chain),
             name => store.entries().find_map(|(alias, entry)| match entry {
-                // Java writes names in lower case.
+                // Java stores aliases in lower case.
                 KeyStoreEntry::PrivateKeyChain(chain) if alias.eq_ignore_ascii_case(name) => {
                     Some(chain)
                 }
@@ -99,7 +100,7 @@ fn with_public_key(key: &PrivateKeyDer<'_>, public: &[u8]) -> Option<PrivateKeyD
     Some(PrivateKeyDer::Sec1(sec1.into()))
 }
 
-/// Undoes what copying does to PEM text, and Java tolerates: indentation and joined sections.
+/// Repairs copy-and-paste damage to PEM text that Java tolerates: indentation and joined sections.
 fn normalized(pem: &[u8]) -> String {
     let text = String::from_utf8_lossy(pem).replace("-----BEGIN", "\n-----BEGIN");
     let text = text.replace("-----END", "\n-----END").replace("X509 CERTIFICATE", "CERTIFICATE");
@@ -109,7 +110,7 @@ fn normalized(pem: &[u8]) -> String {
 /// The certificates of a PEM file, or the one of a DER file.
 ///
 /// # Errors
-/// There is none, or one is damaged.
+/// There is no certificate, or one is malformed.
 pub fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
     let found: Result<Vec<_>, _> =
         CertificateDer::pem_slice_iter(normalized(bytes).as_bytes()).collect();
@@ -123,7 +124,7 @@ pub fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, Config
 /// All certificates of a PKCS #12 store.
 ///
 /// # Errors
-/// As for [`Identity::of_store`].
+/// As for [`Identity::from_store`].
 pub fn trusted_of_store(
     store: &[u8],
     password: &str,
@@ -147,7 +148,7 @@ fn open(store: &[u8], password: &str) -> Result<KeyStore, ConfigError> {
     if store.first() != Some(&DER) {
         return Err(ConfigError::NotPkcs12);
     }
-    // Relaxed: who is trusted is for the settings to say, not for attributes that only Java writes.
+    // Relaxed: trust is decided by the settings, not by attributes that only Java writes.
     KeyStore::from_pkcs12(store, password, Pkcs12ImportPolicy::Relaxed)
         .map_err(ConfigError::StoreDecryption)
 }
@@ -194,7 +195,7 @@ fn damaged_key(reason: impl ToString) -> ConfigError {
     ConfigError::DamagedKey(reason.to_string())
 }
 
-/// What is between the lines of a PEM section. The inner `None`: it is damaged.
+/// The decoded body of a PEM section. The inner `None` means invalid Base64.
 fn section(text: &str, label: &str) -> Option<Option<Vec<u8>>> {
     let (_, rest) = text.split_once(&format!("-----BEGIN {label}-----"))?;
     let body = rest.split("-----END").next()?;

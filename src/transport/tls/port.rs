@@ -5,7 +5,7 @@ use arc_swap::ArcSwap;
 use rustls::ServerConfig;
 use std::sync::Arc;
 
-/// One port, on all cores.
+/// The TLS state of one port, shared by all cores.
 #[derive(Debug)]
 pub struct Port {
     config: ArcSwap<ServerConfig>,
@@ -19,12 +19,12 @@ impl Port {
         Self { config: ArcSwap::from_pointee(config), plain_too, handshakes }
     }
 
-    /// The rules for a new connection.
+    /// The configuration for a new connection.
     pub fn config(&self) -> Arc<ServerConfig> {
         self.config.load_full()
     }
 
-    /// New connections follow these rules. Open ones stay as they are.
+    /// Replaces the configuration for new connections. Open ones are not affected.
     pub fn change(&self, config: ServerConfig) {
         self.config.store(Arc::new(config));
     }

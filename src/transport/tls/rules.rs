@@ -1,4 +1,4 @@
-//! Who may connect to a port, and how.
+//! Server-side TLS options of a port: client authentication, versions and cipher suites.
 
 use super::{ConfigError, Identity};
 use rustls::client::danger::HandshakeSignatureValid;
@@ -15,35 +15,35 @@ use rustls::{
 };
 use std::sync::Arc;
 
-/// Whether clients show certificates.
+/// Whether clients must present certificates.
 #[derive(Debug)]
 pub enum Clients {
     Unasked,
-    /// They may, and then it must be by one of these authorities.
+    /// A certificate is optional, but must be signed by one of these CAs if presented.
     Asked(Vec<CertificateDer<'static>>),
-    /// They must.
+    /// A certificate signed by one of these CAs is required.
     Needed(Vec<CertificateDer<'static>>),
-    /// They must, and anybody's will do.
+    /// A certificate is required, but its issuer is not verified.
     Anybody,
 }
 
-/// The rules of one port.
+/// The TLS options of one port.
 #[derive(Debug)]
 pub struct Rules<'a> {
     pub identity: Identity,
     pub clients: Clients,
-    /// Names with commas between, as Java has them; empty: all that are safe.
+    /// Comma-separated Java names; empty selects all safe ones.
     pub versions: &'a str,
     pub ciphers: &'a str,
-    /// The protocol inside, for ALPN.
+    /// The application protocol, for ALPN.
     pub carries: &'a str,
 }
 
 impl Rules<'_> {
-    /// Makes rustls' settings of them.
+    /// Builds the rustls configuration.
     ///
     /// # Errors
-    /// What does not fit together, or is not spoken here.
+    /// The options are inconsistent or unsupported.
     pub fn config(self) -> Result<ServerConfig, ConfigError> {
         let provider = provider(self.ciphers)?;
         let versions = versions(self.versions)?;
@@ -62,7 +62,7 @@ impl Rules<'_> {
         let mut config =
             builder.with_client_cert_verifier(verifier).with_cert_resolver(Arc::new(resolver));
         config.alpn_protocols = vec![self.carries.as_bytes().to_vec()];
-        // Clients that come back after a restart of theirs save the signature.
+        // Session tickets let reconnecting clients resume without a signature.
         config.ticketer = ring::Ticketer::new()?;
         Ok(config)
     }
@@ -72,7 +72,7 @@ fn named(list: &str) -> impl Iterator<Item = &str> {
     list.split([',', ':', ' ']).map(str::trim).filter(|name| !name.is_empty())
 }
 
-/// Leaves out what is not known: lists written for Java name ciphers that nobody should use.
+/// Ignores unknown cipher suites: lists written for Java often include insecure ones.
 fn provider(ciphers: &str) -> Result<Arc<CryptoProvider>, ConfigError> {
     let mut provider = ring::default_provider();
     let name =
@@ -114,7 +114,7 @@ fn verifier(
     Ok(builder.build()?)
 }
 
-/// Accepts every certificate of a client who has its private key.
+/// Accepts any client certificate if the client holds its private key.
 #[derive(Debug)]
 struct AnyCertificate(WebPkiSupportedAlgorithms);
 

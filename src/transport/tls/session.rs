@@ -8,62 +8,66 @@ use rustls::unbuffered::{
 use rustls::{Error, ServerConfig};
 use std::sync::Arc;
 
-/// Bytes of a handshake that wait for their turn. Long chains of certificates fit.
+/// Maximum handshake bytes that are buffered while the handshake is queued. Long certificate chains
+/// fit.
 const HELD_BYTES_MAX: usize = 64 * 1_024;
 
-/// Bytes that encryption adds to a record of at most 16 KiB, and more for a change of keys.
+/// The maximum plaintext of a record. `OVERHEAD_BYTES` is what encryption adds to it, with a margin
+/// for a key update.
 const RECORD_BYTES_MAX: usize = 16 * 1_024;
 const OVERHEAD_BYTES: usize = 64;
 
-/// One connection.
+/// The TLS state of one connection.
 pub struct Session {
     tls: UnbufferedServerConnection,
-    /// Received bytes that are no whole record yet, or wait for [`Self::receive`].
+    /// Received bytes that do not form a complete record yet, or are buffered for
+    /// [`Self::receive`].
     rest: Vec<u8>,
     stage: Stage,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    /// The client has got no answer yet.
+    /// Nothing has been sent to the client yet.
     New,
     Handshake,
     Open,
-    /// Refused or closed. rustls must not be asked anything more: it may point into bytes that are
-    /// gone, and panics if it has to refuse a client twice.
+    /// Rejected or closed. rustls must not be called again: it may refer to bytes that were freed,
+    /// and it panics if it has to reject a client twice.
     Over,
 }
 
-/// What received bytes have led to.
+/// The result of [`Session::receive`].
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Received {
-    /// The handshake is over since this call.
+    /// The handshake completed in this call.
     pub has_opened: bool,
-    /// The client sends no more.
+    /// The client has closed its side.
     pub has_ended: bool,
-    /// A part of a record waits for the rest of it.
+    /// A partial record is buffered.
     pub is_incomplete: bool,
 }
 
 impl Session {
     /// # Errors
-    /// The rules cannot be used.
+    /// The configuration is unusable.
     pub fn new(config: Arc<ServerConfig>) -> Result<Self, Error> {
         let tls = UnbufferedServerConnection::new(config)?;
         Ok(Self { tls, rest: Vec::new(), stage: Stage::New })
     }
 
-    /// Whether the client has got an answer.
+    /// Whether the server has responded to the client.
     pub fn has_begun(&self) -> bool {
         self.stage != Stage::New
     }
 
-    /// Whether the handshake is over.
+    /// Whether the handshake is complete.
     pub fn is_open(&self) -> bool {
         self.stage == Stage::Open
     }
 
-    /// Keeps bytes of a handshake for a later [`Self::receive`]. False if they are too many.
+    /// Buffers handshake bytes for a later [`Self::receive`]. Returns `false` if they exceed the
+    /// limit.
     pub fn hold(&mut self, bytes: &[u8]) -> bool {
         let fits = self.rest.len() + bytes.len() <= HELD_BYTES_MAX;
         if fits {
@@ -72,10 +76,10 @@ impl Session {
         fits
     }
 
-    /// Appends what the client says to `plain`, and what TLS itself answers to `out`.
+    /// Appends the decrypted application data to `plain`, and TLS protocol responses to `out`.
     ///
     /// # Errors
-    /// The client is refused. `out` tells it why.
+    /// The client is rejected; `out` holds the alert.
     pub fn receive(
         &mut self,
         bytes: &[u8],
@@ -142,7 +146,7 @@ impl Session {
                 }
                 Ok(_) => true,
                 Err(error) => {
-                    // The client is told why.
+                    // Send the alert to the client.
                     let rest = &mut input[taken + discard..];
                     if let Ok(ConnectionState::EncodeTlsData(mut data)) =
                         self.tls.process_tls_records(rest).state
@@ -159,8 +163,8 @@ impl Session {
         }
     }
 
-    /// Encrypts what `out` holds from `start` on. Before the handshake is over it is dropped:
-    /// nothing leaves in the clear.
+    /// Encrypts `out` from `start` on. Before the handshake is complete the data is dropped, so
+    /// plaintext is never sent.
     pub fn seal(&mut self, out: &mut Vec<u8>, start: usize) {
         if out.len() == start {
             return;
@@ -171,7 +175,7 @@ impl Session {
         self.write(out, room, |traffic, to| traffic.encrypt(&plain, to));
     }
 
-    /// Tells the client that nothing more follows. Later calls have no effect.
+    /// Sends `close_notify`. Later calls have no effect.
     pub fn end(&mut self, out: &mut Vec<u8>) {
         self.write(out, OVERHEAD_BYTES, |traffic, to| traffic.queue_close_notify(to));
         self.stage = Stage::Over;
@@ -184,7 +188,7 @@ impl Session {
         write: impl Fn(&mut WriteTraffic<'_, Data>, &mut [u8]) -> Result<usize, EncryptError>,
     ) {
         while self.is_open() {
-            // The kept bytes are no whole record, so this only asks for the state.
+            // The buffered bytes are not a complete record, so this only queries the state.
             match self.tls.process_tls_records(&mut self.rest).state {
                 Ok(ConnectionState::WriteTraffic(mut traffic)) => {
                     let start = out.len();

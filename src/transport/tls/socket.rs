@@ -1,4 +1,4 @@
-//! TLS of one HTTP connection, on a socket that does not block.
+//! TLS of one HTTP connection, on a non-blocking socket.
 
 use super::Port;
 use rustls::{ServerConnection, StreamOwned};
@@ -6,7 +6,7 @@ use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 
-/// The answer to who speaks plain HTTP here.
+/// The response to a client that sends plain HTTP to a TLS port.
 const PLAIN: &[u8] = b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\n\
     content-type: text/plain;charset=UTF-8\r\ncontent-length: 39\r\n\r\n\
     this port requires TLS: use https://...";
@@ -25,31 +25,31 @@ enum Stage {
     New,
     Handshake,
     Open,
-    /// Refused; this is counted.
+    /// The handshake failed, and the failure has been counted.
     Broken,
 }
 
 impl Socket {
     /// # Errors
-    /// The port's rules cannot be used.
+    /// The port's configuration is unusable.
     pub fn new(tcp: TcpStream, port: Arc<Port>) -> io::Result<Self> {
         let tls = ServerConnection::new(port.config()).map_err(io::Error::other)?;
         Ok(Self { stream: StreamOwned::new(tls, tcp), port, stage: Stage::New })
     }
 
-    /// True if bytes wait for the socket to take them.
+    /// True if output is buffered and not yet written to the socket.
     pub fn has_unsent(&self) -> bool {
         self.stream.conn.wants_write()
     }
 
     /// # Errors
-    /// `WouldBlock`, or the client is refused, or gone.
+    /// `WouldBlock`, or the client was rejected or has disconnected.
     pub fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         if self.stage == Stage::New {
             self.judge_first()?;
         }
         let read = match self.stream.read(bytes) {
-            // HTTP has its own ends, so nothing is lost if a client leaves without a word.
+            // HTTP has its own framing, so EOF without `close_notify` cannot hide truncation.
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(0),
             read => read,
         };
@@ -68,7 +68,7 @@ impl Socket {
         read
     }
 
-    /// Tells apart who speaks plain HTTP, by the first byte.
+    /// Detects and rejects plain HTTP by its first byte.
     fn judge_first(&mut self) -> io::Result<()> {
         let mut first = [0];
         let count = self.stream.sock.peek(&mut first)?;
@@ -77,7 +77,7 @@ impl Socket {
             return Ok(());
         }
         let _ = self.stream.sock.write(PLAIN);
-        // A close with unread input would reset the connection, and the answer with it.
+        // Closing with unread input would reset the connection and discard the response.
         let _ = self.stream.sock.read(&mut [0; 4_096]);
         let why = io::Error::other("the client sent plain HTTP");
         self.refuse(Some(&why));
@@ -91,10 +91,10 @@ impl Socket {
         self.port.handshakes.note_refused(peer, why);
     }
 
-    /// Takes as much as fits into its buffer, and sends what the socket takes.
+    /// Buffers as much as fits, and sends what the socket accepts.
     ///
     /// # Errors
-    /// `WouldBlock` if the buffer is full, or the client is gone.
+    /// `WouldBlock` if the buffer is full, or the client has disconnected.
     pub fn write(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
         match self.stream.write_vectored(pieces) {
             Ok(0) if pieces.iter().any(|piece| !piece.is_empty()) => {
@@ -104,10 +104,10 @@ impl Socket {
         }
     }
 
-    /// Sends what the socket takes.
+    /// Sends as much buffered output as the socket accepts.
     ///
     /// # Errors
-    /// `WouldBlock` if something is left, or the client is gone.
+    /// `WouldBlock` if output remains, or the client has disconnected.
     pub fn flush(&mut self) -> io::Result<()> {
         while self.stream.conn.wants_write() {
             self.stream.conn.write_tls(&mut self.stream.sock)?;
@@ -115,7 +115,7 @@ impl Socket {
         Ok(())
     }
 
-    /// Tells the client that nothing more follows.
+    /// Sends `close_notify` and shuts down the write side.
     ///
     /// # Errors
     /// As for [`Self::flush`]; then call it again.

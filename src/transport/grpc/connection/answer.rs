@@ -1,4 +1,4 @@
-//! Answers: replies, pushes, failures, and plain HTTP.
+//! Responses: replies, pushes, failures, and plain HTTP.
 
 use super::*;
 use crate::grpc::message::{Message, Prefix};
@@ -8,7 +8,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 
 impl Connection {
-    /// Answers a unary call: head, message, and the trailers of a success.
+    /// Responds to a unary call: headers, message, and success trailers.
     pub fn reply(
         &mut self,
         stream: u32,
@@ -31,8 +31,8 @@ impl Connection {
         self.http2.send(stream, head, &Body::default(), End::Open, &mut codec.http2, out);
     }
 
-    /// Sends a part of a response as the service encoded it, for one that has metadata of its own
-    /// or compresses: `body` is a message with its prefix, or empty.
+    /// Sends part of a response as the service encoded it, for responses with custom metadata or
+    /// compression. `body` is a message with its prefix, or empty.
     pub fn send(
         &mut self,
         stream: u32,
@@ -90,7 +90,8 @@ impl Connection {
         self.fail_with(stream, (status, text, &[]), codec, out)
     }
 
-    /// The same with an encoded `google.rpc.Status`, if it is not empty.
+    /// Like [`Self::fail`], and also sends `details`, an encoded `google.rpc.Status`, unless it is
+    /// empty.
     pub fn fail_with(
         &mut self,
         stream: u32,
@@ -125,7 +126,7 @@ impl Connection {
         outcome
     }
 
-    /// Marks the call as answered and drops its request.
+    /// Marks the call as completed and drops its request.
     fn end_call(&mut self, stream: u32, codec: &mut Codec) {
         let Some(open) = self.http2.streams_mut().get_mut(stream) else { return };
         if open.call.is_idle_stream() {
@@ -144,7 +145,7 @@ impl Connection {
         }
     }
 
-    /// Answers `GET` or `HEAD` for a plain path.
+    /// Responds to `GET` or `HEAD` for a plain path.
     pub(super) fn answer_plain(
         &mut self,
         stream: u32,
@@ -167,7 +168,7 @@ impl Connection {
         }
     }
 
-    /// Answers a request that is not gRPC with an HTTP status.
+    /// Responds to a non-gRPC request with an HTTP status.
     pub(super) fn answer_http(
         &mut self,
         stream: u32,

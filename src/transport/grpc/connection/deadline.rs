@@ -11,7 +11,7 @@ enum Due {
     At(u32),
     /// Passed: the client has given up, or its request did not end in time.
     Expired,
-    /// Passed: the call was answered, but the client has not ended its request.
+    /// Passed: the response was sent, but the client has not ended its request.
     Lingers,
 }
 
@@ -71,8 +71,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Resets the streams that the peer does not read, if it has a stream that works: that one may
-    /// hold an instance. Otherwise the connection is closed.
+    /// Resets the streams that the peer does not read, provided that it has a working bidirectional
+    /// stream, on which a registered instance may depend. Otherwise the connection is closed.
     fn reset_stalled(&mut self, codec: &mut Codec, out: &mut Vec<u8>, service: &mut impl Service) {
         let (stalled, others): (Vec<_>, Vec<_>) =
             self.http2.streams().iter().partition(|stream| stream.held.is_some());
@@ -120,7 +120,7 @@ fn due(stream: &Stream<Call>, now: u32, request_ms: u32) -> Due {
     let age = now.wrapping_sub(call.begun_ms);
     let ended = stream.is(REMOTE_CLOSED);
     let unary = call.method.kind == Kind::Unary;
-    // An open stream may be silent forever, but not within a message.
+    // An open stream may stay idle indefinitely, but not within a message.
     let unfinished_since = match &call.gather {
         _ if ended => None,
         _ if unary || call.stage == Stage::Over => Some(call.begun_ms),

@@ -7,7 +7,7 @@ use crate::grpc::message::{PREFIX_BYTES, Prefix};
 use crate::upload;
 use nacre_runtime::heap;
 
-/// Why a request is refused. It is answered with a status; the connection stays open.
+/// Why a request is rejected. The call fails with a status; the connection stays open.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Refusal {
     TooLarge(usize),
@@ -174,7 +174,7 @@ impl<S: Service> Intake<'_, S> {
         Ok(left)
     }
 
-    /// Appends bytes to the buffer until it has `wanted` bytes, within the limits.
+    /// Appends bytes to the buffer until it has `total` bytes, within the limits.
     fn append<'r>(&mut self, rest: &'r [u8], wanted: usize) -> Result<&'r [u8], Refusal> {
         let Some(gather) = &mut self.call.gather else { return Ok(rest) };
         let bytes = (wanted - gather.bytes.len()).min(rest.len());

@@ -244,7 +244,7 @@ fn a_target_with_a_forgotten_escape_is_refused_with_its_place() {
     let bad =
         "POST /b?x=1&metadata={\"lane\":\"a\"} HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n";
     let why = "query parameter 'metadata' contains the character \", which must be encoded as %22";
-    // Alone, after another request, with a body that is longer than sent.
+    // Alone, after another request, and with a truncated body.
     for (before, after) in [("", "{}"), ("GET /a HTTP/1.1\r\nHost: x\r\n\r\n", "{}"), ("", "")] {
         let text = ask(&core, &format!("{before}{bad}{after}"));
         assert_eq!(text.matches("HTTP/1.1 200 OK").count(), usize::from(!before.is_empty()));
@@ -259,7 +259,7 @@ fn a_target_with_a_forgotten_escape_is_refused_with_its_place() {
     core.stop();
 }
 
-/// A refused client that stays connected, or keeps sending, is disconnected after a short time.
+/// A rejected client that stays connected, or keeps sending, is disconnected after a short time.
 #[test]
 fn who_was_refused_loses_his_place() {
     let core = Core::start();

@@ -70,9 +70,9 @@ impl<C: Default> Connection<C> {
         Ok(())
     }
 
-    /// Acknowledgements and heads are not subject to flow control. So a client that leaves them
-    /// unread may not cause more. The backlog does not count: it was checked while it was in `out`,
-    /// and a client that pings during a download may have both full of DATA.
+    /// Acknowledgements and HEADERS are not subject to flow control, so a client that leaves them
+    /// unread must not trigger more. The backlog does not count: it was checked while it was in
+    /// `out`, and a client that pings during a download may have both full of DATA.
     pub(super) fn check_unread(&self, out: &[u8]) -> Result<(), Reason> {
         let bound = limits::OUT_BYTES_MAX + limits::OUT_CONTROL_BYTES_MAX;
         if out.len() > bound { Err(Reason::Unread) } else { Ok(()) }

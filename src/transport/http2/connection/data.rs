@@ -1,10 +1,10 @@
-//! DATA frames: flow control, padding, and bodies passed on in parts (RFC 9113, 6.1).
+//! DATA frames: flow control, padding, and bodies delivered in chunks (RFC 9113, 6.1).
 
 use super::*;
 use crate::http2::stream::{Departure, LENGTH_UNKNOWN, REMOTE_CLOSED};
 
 impl<C: Default> Connection<C> {
-    /// Checks a DATA frame by its head. [`Connection::take_data`] handles the payload.
+    /// Validates the header of a DATA frame. [`Connection::read_data`] handles the payload.
     pub(super) fn open_data<'i>(
         &mut self,
         frame: &Frame,
@@ -61,7 +61,7 @@ impl<C: Default> Connection<C> {
         self.meter.spend(Class::Idle, core.now_ms)
     }
 
-    /// Passes on the available payload of the current DATA frame.
+    /// Delivers the available payload of the current DATA frame.
     pub(super) fn take_data<'i>(
         &mut self,
         input: &mut &'i [u8],
@@ -107,8 +107,8 @@ impl<C: Default> Connection<C> {
         Ok(event)
     }
 
-    /// Passes on a part of the payload, with the end of the request if it is the last.
-    /// `frame_bytes` is the size of the frame's data, given with its first part.
+    /// Delivers a chunk of the payload, with the end of the request if it is the last.
+    /// `frame_bytes` is the size of the frame's data, set only for its first chunk.
     fn deliver<'i>(
         &mut self,
         piece: &'i [u8],

@@ -1,4 +1,4 @@
-//! Time limits for silent and slow peers.
+//! Timeouts for idle and slow peers.
 
 use super::*;
 
@@ -57,8 +57,8 @@ impl<C: Default> Connection<C> {
         Err(self.close(reason, core, out))
     }
 
-    /// Whether waiting output has reached its time limit although the peer reads the socket and has
-    /// connection credit: it has only stopped reading some streams.
+    /// Whether pending output has timed out although the peer reads the socket and has connection
+    /// credit: it has only stopped reading some streams.
     pub fn has_stalled_streams(&self, core: &Core) -> bool {
         self.flags & (STUCK | CLOSED) == STUCK
             && core.now_ms.wrapping_sub(self.stuck_ms) >= core.limits.held_ms

@@ -148,7 +148,7 @@ impl<C: Default> Connection<C> {
         });
     }
 
-    /// Answers 431 (RFC 6585, 5). The body, if any, is not read.
+    /// Responds with 431 (RFC 6585, 5). The body, if any, is not read.
     fn refuse_large_head<'i>(
         &mut self,
         id: u32,

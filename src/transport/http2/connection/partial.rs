@@ -57,7 +57,7 @@ impl<C: Default> Connection<C> {
     }
 }
 
-/// Moves bytes from `input` until `kept` has `wanted`, or the input ends.
+/// Moves bytes from `input` until `buffer` has `len` bytes, or the input ends.
 fn fill(kept: &mut Vec<u8>, wanted: usize, input: &mut &[u8]) {
     let bytes = wanted.saturating_sub(kept.len()).min(input.len());
     kept.extend_from_slice(&input[..bytes]);

@@ -1,4 +1,5 @@
-//! Responses: HEADERS, DATA as far as flow control and the socket allow, and the end.
+//! Sends responses: HEADERS, DATA as far as flow control and the socket allow, and the end of the
+//! stream.
 
 use bytes::Bytes;
 use nacre_runtime::heap;
@@ -9,7 +10,7 @@ use crate::http2::hpack::Block;
 use crate::http2::hpack::encode::Presets;
 use crate::http2::stream::{END_QUEUED, End, HEAD_SENT, Held, HeldEnd, LOCAL_CLOSED};
 
-/// A DATA frame of waiting output returns budget for control frames only from this size on. Smaller
+/// Minimum size of a DATA frame of pending output that refills the control frame budget. Smaller
 /// frames result from windows that the peer opens by a few bytes at a time.
 const CREDITED_FRAME_BYTES: usize = 1_024;
 
@@ -17,7 +18,7 @@ const CREDITED_FRAME_BYTES: usize = 1_024;
 const TRAILERS_BYTES: usize = 64;
 
 /// The parts of a message, to be concatenated. Only `shared` may be large: it is never copied while
-/// it waits.
+/// pending.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct Body<'a> {
     /// The length prefix.
@@ -48,18 +49,18 @@ impl Body<'_> {
 pub enum Sent {
     /// Everything is in `out`.
     Out,
-    /// A part waits for the peer.
+    /// Part of it is queued until the peer can receive it.
     Held,
     /// The stream does not exist, or its response has ended.
     Gone,
-    /// Too much output waits: the connection is closed, `out` ends with a GOAWAY.
+    /// Too much output is pending: the connection is closed, `out` ends with a GOAWAY.
     Closed(Closed),
 }
 
 impl<C: Default> Connection<C> {
     /// Sends a part of a response. `head` is sent once, before the first part.
     ///
-    /// Costs one copy of the sent bytes, and no allocation unless something must wait.
+    /// Costs one copy of the sent bytes, and no allocation unless output must be queued.
     pub fn send(
         &mut self,
         id: u32,
@@ -145,7 +146,7 @@ impl<C: Default> Connection<C> {
         }
     }
 
-    /// Queues output that cannot be sent at once, then sends what is possible.
+    /// Queues output that cannot be sent immediately, then sends what is possible.
     fn hold(
         &mut self,
         position: usize,
@@ -194,8 +195,8 @@ impl<C: Default> Connection<C> {
         if waits { Sent::Held } else { Sent::Out }
     }
 
-    /// Sends waiting output as far as flow control and the socket allow, one frame of each stream
-    /// in turn.
+    /// Sends pending output as far as flow control and the socket allow, round-robin with one frame
+    /// per stream.
     pub(super) fn flush_held(&mut self, core: &mut Core, out: &mut Vec<u8>) {
         let mut progress = true;
         while progress && self.streams.iter().any(|stream| stream.held.is_some()) {
@@ -214,7 +215,7 @@ impl<C: Default> Connection<C> {
         self.note_stuck(core.now_ms);
     }
 
-    /// Sends one frame of a stream's waiting output; `false` if it must wait.
+    /// Sends one frame of a stream's pending output; `false` if the stream is blocked.
     fn flush_frame(&mut self, position: usize, core: &mut Core, out: &mut Vec<u8>) -> bool {
         let ahead = if core.copy_budget > 0 { limits::OUT_BYTES_MAX } else { FRAME_BYTES_MAX };
         let room = ahead.saturating_sub(self.backlog as usize + out.len());
@@ -264,7 +265,7 @@ impl<C: Default> Connection<C> {
         true
     }
 
-    /// Drops the waiting output of a stream that has ended.
+    /// Drops the pending output of a stream that has ended.
     pub(super) fn discard_held(&mut self, stream: &mut Stream<C>, core: &mut Core) {
         let Some(held) = stream.held.take() else { return };
         self.held_bytes -= held.bytes as u32;
@@ -272,15 +273,15 @@ impl<C: Default> Connection<C> {
         self.note_stuck(core.now_ms);
     }
 
-    /// Sets the number of unsent bytes besides those in `out`, and sends waiting output if there is
-    /// room again. Call it after each flush of `out` while output waits, and until it was called
-    /// with 0: a backlog that does not shrink closes the connection.
+    /// Sets the number of unsent bytes besides those in `out`, and sends pending output if there is
+    /// capacity again. Call it after each flush of `out` while output is pending, and until it was
+    /// called with 0: a backlog that does not shrink closes the connection.
     pub fn set_backlog(&mut self, bytes: usize, core: &mut Core, out: &mut Vec<u8>) {
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
         let fewer = bytes < self.backlog;
         self.backlog = bytes;
-        // With an empty socket only a closed window holds output back. Small frames that go through
-        // meanwhile are no progress.
+        // With an empty socket buffer, only an exhausted window blocks output. Small frames that
+        // are sent meanwhile do not count as progress.
         if fewer && (bytes > 0 || self.held_bytes == 0) {
             self.stuck_ms = core.now_ms;
         }

@@ -43,7 +43,7 @@ pub struct Atoms {
     live: usize,
     bytes: usize,
     bytes_max: usize,
-    /// Atoms without references, which the current head may still show.
+    /// Atoms without references, which the current head may still refer to.
     leaving: Vec<u32>,
     hasher: RandomState,
 }

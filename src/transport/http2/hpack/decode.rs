@@ -59,7 +59,7 @@ pub fn decode(
             literal(&mut rest, 6, table, atoms, strings)?;
             let (name, value) = (&strings.name, &strings.value);
             match table.insert(name, value, atoms).ok_or(HpackError::NoRoom)? {
-                // Known from other connections: neither copied nor classified again.
+                // Already interned by other connections: neither copied nor classified again.
                 Inserted::Entry(Entry::Atom(id)) => head.push_atom(id, atoms),
                 Inserted::Entry(Entry::Packed(_)) | Inserted::TooLarge => {
                     head.push_literal(name, value);

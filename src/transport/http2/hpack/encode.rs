@@ -14,9 +14,9 @@ const TABLE_BYTES_INITIAL: u32 = 4_096;
 /// A block to send.
 #[derive(Debug, Clone, Copy)]
 pub enum Block<'a> {
-    /// The first preset: the head of a successful answer.
+    /// The first preset: the headers of a successful response.
     Head,
-    /// The second preset: the trailers of a successful answer.
+    /// The second preset: the trailers of a successful response.
     Done,
     /// An encoded block that neither uses nor changes the dynamic table.
     Plain(&'a [u8]),

@@ -44,7 +44,7 @@ impl Packed {
         }
     }
 
-    /// Calls `show` with the text of the value.
+    /// Calls the closure with the text of the value.
     pub fn show<R>(self, show: impl FnOnce(&[u8]) -> R) -> R {
         let (text, start) = self.render();
         show(&text[start..])

@@ -25,7 +25,7 @@ pub enum Entry {
     Packed(Packed),
 }
 
-/// What became of a field.
+/// The result of inserting a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Inserted {
     Entry(Entry),

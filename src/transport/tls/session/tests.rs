@@ -8,7 +8,7 @@ use rustls::{ClientConfig, ClientConnection, RootCertStore};
 use std::io::{Read, Write};
 use std::time::Duration;
 
-/// 2026-12-01; both sides check the dates against the machine's clock.
+/// Generates certificates that are valid now: both sides check the dates against the system clock.
 fn created() -> [Created; 3] {
     let names = ["localhost".to_owned()];
     let now = std::time::UNIX_EPOCH.elapsed().unwrap_or(Duration::ZERO);
@@ -42,8 +42,8 @@ fn client(authority: &Created, own: Option<&Created>) -> ClientConnection {
     ClientConnection::new(Arc::new(config), name).expect("a client")
 }
 
-/// Passes on what each side has to say, in pieces of at most `piece` bytes, until both are silent.
-/// Returns what the server read.
+/// Exchanges data in chunks of at most `chunk` bytes until neither side has more to send. Returns
+/// what the server read.
 fn talk(
     server: &mut Session,
     client: &mut ClientConnection,
@@ -76,7 +76,7 @@ fn hear(client: &mut ClientConnection, mut out: &[u8]) -> Result<Vec<u8>, String
     while !out.is_empty() {
         client.read_tls(&mut out).expect("from memory");
         client.process_new_packets().map_err(|error| format!("by the client: {error}"))?;
-        // An error says only that there is nothing more yet.
+        // An error only means that no more data is available yet.
         let _ = client.reader().read_to_end(&mut heard);
     }
     Ok(heard)
@@ -142,7 +142,7 @@ fn nothing_leaves_in_the_clear_and_noise_ends_it() {
     assert_eq!(out.first(), Some(&21), "an alert");
 }
 
-/// The process would end with a panic.
+/// A panic would abort the process.
 #[test]
 fn damaged_bytes_are_refused_without_a_panic() {
     let [authority, own, of_client] = created();
