@@ -11,20 +11,20 @@ use nacre_proto::xds::istio::Resources;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-/// See the head of this file.
+/// Caches the encoded resources of the latest response on this core.
 #[derive(Default)]
 pub struct Bodies(RefCell<Option<Body>>);
 
 struct Body {
     protocol: Protocol,
-    /// The type of the messages, which differs between names for the same resources.
+    /// The type URL of the resources; it may differ for the same resources.
     message: String,
     resources: Vec<Rc<Resource>>,
     bytes: Bytes,
 }
 
 impl Bodies {
-    /// The field of a response that has these resources.
+    /// Returns the encoded `resources` field of a response, from the cache if possible.
     pub fn of(&self, protocol: Protocol, message: String, resources: Vec<Rc<Resource>>) -> Bytes {
         let mut latest = self.0.borrow_mut();
         let is_same = |body: &&Body| {

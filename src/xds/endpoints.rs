@@ -1,4 +1,4 @@
-//! Instances as endpoints: by locality, with weights.
+//! Converts instances to weighted endpoints, grouped by locality.
 
 use nacre_proto::client::Instance;
 use nacre_proto::xds::envoy::{
@@ -8,17 +8,17 @@ use nacre_proto::xds::envoy::{
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-/// Proxies know whole weights. Where some instance has a fraction, all are multiplied by this.
+/// xDS weights are integers. If any weight is fractional, all are scaled by this factor.
 const FRACTIONS: f64 = 100.0;
 
-/// The endpoints of a service, still without the name of its cluster.
+/// The endpoints of a service; the cluster name is not set yet.
 #[derive(Debug)]
 pub struct Endpoints {
     pub assignment: ClusterLoadAssignment,
     pub is_empty: bool,
 }
 
-/// An instance that can be asked.
+/// An instance that can receive traffic.
 pub struct Usable<'a> {
     pub ip: IpAddr,
     pub port: u16,
@@ -26,9 +26,9 @@ pub struct Usable<'a> {
     pub instance: &'a Instance,
 }
 
-/// Healthy instances that are enabled; if there are none, unhealthy ones too, as in Nacos. Clients
-/// refuse a whole list for one entry that is no address, has the weight 0 or is there twice. So
-/// such instances are left out.
+/// The enabled, healthy instances; if there are none, unhealthy ones too, as in Nacos. Instances
+/// with an invalid address, a weight of 0 or a duplicate address are skipped, because one such
+/// entry makes clients reject the whole list.
 pub fn usable(instances: &[Instance]) -> Vec<Usable<'_>> {
     let mut seen = BTreeSet::new();
     let mut all: Vec<_> = instances
@@ -53,7 +53,7 @@ pub fn usable(instances: &[Instance]) -> Vec<Usable<'_>> {
     all
 }
 
-/// Region, zone and part of a zone, from the metadata.
+/// Region, zone and subzone, from the metadata.
 pub fn locality(instance: &Instance) -> Locality {
     let said = |key| instance.metadata.as_ref().and_then(|all| all.get(key).cloned());
     let said = |key| said(key).unwrap_or_default();
@@ -65,15 +65,15 @@ pub fn of(instances: &[Instance]) -> Endpoints {
     in_localities(instances, locality)
 }
 
-/// The same for clients that follow weights of localities only, as gRPC libraries do: instances of
-/// different weights are in different ones. `None` if [`of`] does.
+/// Like [`from_instances`], for clients that honour only locality weights, such as gRPC libraries:
+/// instances of different weights get different localities. `None` if all weights are 1.
 pub fn by_weight(instances: &[Instance]) -> Option<Endpoints> {
     let is_plain = |of: &Usable<'_>| of.instance.weight == 1.0;
     if usable(instances).iter().all(is_plain) {
         return None;
     }
-    // The name of a locality depends on its own instances alone: a client connects anew to
-    // instances that change theirs.
+    // A locality's name depends only on its own instances, because a client reconnects to instances
+    // whose locality changes.
     Some(in_localities(instances, |instance| {
         let mut of = locality(instance);
         if instance.weight != 1.0 {

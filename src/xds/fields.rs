@@ -1,14 +1,15 @@
-//! Reads single fields of an encoded message, which costs less than to decode it.
+//! Reads individual fields of a protobuf message, which is cheaper than decoding it.
 
 use nacre_proto::fields::{Field, Fields};
 use std::hash::BuildHasher;
 
-/// The number of `resource_names` in a request for the state of the world.
+/// The field number of `resource_names` in a state-of-the-world request.
 const NAMES: u32 = 3;
-/// The number of `user_agent_name` in a `Node`.
+/// The field number of `user_agent_name` in a `Node`.
 const USER_AGENT: u32 = 6;
 
-/// Hands out the names in a request for the state of the world. Returns the request without them.
+/// Calls `on_name` for each resource name in a state-of-the-world request. Returns the request
+/// without the names.
 pub fn split_names<'a>(message: &'a [u8], mut name: impl FnMut(&'a [u8])) -> Vec<u8> {
     let (mut rest, mut others) = (message, Vec::new());
     while !rest.is_empty() {
@@ -17,7 +18,7 @@ pub fn split_names<'a>(message: &'a [u8], mut name: impl FnMut(&'a [u8])) -> Vec
             Ok(Some(Field { number: NAMES, bytes })) => name(bytes.unwrap_or_default()),
             Ok(_) => others.extend_from_slice(&rest[..rest.len() - fields.0.len()]),
             Err(_) => {
-                // Whoever decodes the message says what is wrong.
+                // Leave it to the decoder to report the error.
                 others.extend_from_slice(rest);
                 break;
             }
@@ -27,8 +28,8 @@ pub fn split_names<'a>(message: &'a [u8], mut name: impl FnMut(&'a [u8])) -> Vec
     others
 }
 
-/// The same, with a digest of the names that does not depend on their order. An acknowledgement
-/// repeats all names that a client has asked for, often thousands.
+/// Like [`split_names`], but returns an order-independent digest of the names. An ACK repeats all
+/// names that the client has subscribed to, often thousands.
 pub fn digest_names(message: &[u8], hashes: &impl BuildHasher) -> (Vec<u8>, u64) {
     let mut digest = 0_u64;
     let others = split_names(message, |name| {
@@ -42,7 +43,7 @@ fn find(message: &[u8], number: u32) -> Option<&[u8]> {
     std::iter::from_fn(|| fields.next().ok()?).find(|field| field.number == number)?.bytes
 }
 
-/// Whether a request is from a gRPC library. `node` is the number of the field that says who asks.
+/// Whether a request is from a gRPC library. `node` is the field number of the request's `Node`.
 pub fn is_of_grpc(message: &[u8], node: u32) -> bool {
     let agent = find(message, node).and_then(|node| find(node, USER_AGENT));
     agent.is_some_and(|agent| agent.starts_with(b"gRPC"))
@@ -63,7 +64,7 @@ mod tests {
             ..DiscoveryRequest::default()
         };
         let mut bytes = request.encode_to_vec();
-        // Fields 9 to 11 are unknown, and of the other kinds.
+        // Fields 9 to 11 are unknown and have the other wire types.
         bytes.extend(b"\x48\x80\x01\x51\x01\x02\x03\x04\x05\x06\x07\x08\x5d\x01\x02\x03\x04");
         bytes
     }

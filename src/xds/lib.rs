@@ -1,8 +1,8 @@
-//! Services for Envoy, for gRPC clients without a proxy, and for istiod (`ecosystem.md` 1 and 2).
+//! xDS for Envoy, proxyless gRPC clients and istiod (`ecosystem.md` 1 and 2).
 //!
-//! Each stream is a task of the core that holds the connection ([`task_calls`]). It follows the
-//! services that its client asks for; all streams of a core share what is known of a service, and
-//! its encoded resources (`services`).
+//! Each stream is a task on the core that holds the connection ([`task_calls`]). It watches the
+//! services that its client subscribes to; all streams of a core share the cached state of a
+//! service and its encoded resources (`services`).
 //!
 //! [`task_calls`]: nacre_node::reactor::task_calls
 
@@ -66,7 +66,7 @@ const ENDPOINTS: &str = "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoa
 const LISTENER: &str = "type.googleapis.com/envoy.config.listener.v3.Listener";
 const ROUTES: &str = "type.googleapis.com/envoy.config.route.v3.RouteConfiguration";
 
-/// Service and method, with the type of those that have one only.
+/// The path and protocol of each method, and its resource type if it serves only one.
 const METHODS: &[(&str, Protocol, Option<&str>)] = &[
     (
         "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources",
@@ -113,16 +113,16 @@ const METHODS: &[(&str, Protocol, Option<&str>)] = &[
     ("/envoy.service.route.v3.RouteDiscoveryService/DeltaRoutes", Protocol::Delta, Some(ROUTES)),
 ];
 
-/// What is needed to make the [`Xds`] of a core.
+/// The dependencies of a core's [`Xds`].
 pub struct Parts<'a> {
     pub shard_client: ShardClient,
     pub authenticator: Authenticator,
     pub anonymous: AnonymousAccess,
-    /// The configs, as all cores read them.
+    /// The config tables, shared by all cores.
     pub tables: Arc<Tables>,
-    /// Of the node.
+    /// The node's number of cores.
     pub cores: u16,
-    /// What the names of all hosts end with.
+    /// The domain suffix of all host names.
     pub domain: &'a str,
     pub metrics: metrics::Core,
     pub redo: Redo,
@@ -228,7 +228,7 @@ impl Xds {
         self.metrics.gauge(Gauge::XdsServices, self.services.len() as u64);
     }
 
-    /// Whether those who provide services may not have registered again since the start.
+    /// Whether providers may still be re-registering their instances after a restart.
     fn is_early(&self) -> bool {
         !self.redo.is_over()
     }
@@ -238,13 +238,13 @@ impl Xds {
 enum Event {
     Asked(Option<Vec<u8>>),
     Changed(Changes),
-    /// It is time to look at everything, or at the rights of the user.
+    /// A timer or an identity change: re-evaluate all resources or the user's permissions.
     Due,
 }
 
 impl Session {
-    /// Serves the client until it ends its side. It still gets what it has asked for: tools such as
-    /// grpcurl send all they have to say at once.
+    /// Serves the client until it half-closes. Outstanding requests still get their responses:
+    /// tools such as grpcurl send all requests and half-close immediately.
     async fn serve(&mut self, inbox: &mut Inbox, client: &Client) -> Outcome<()> {
         let mut inbox = Some(inbox);
         loop {

@@ -2,36 +2,35 @@
 
 use std::time::Duration;
 
-/// Services that all streams of a core follow. A stream that needs more ends with
+/// Maximum services that the streams of a core watch. A stream that needs more ends with
 /// RESOURCE_EXHAUSTED.
 pub const SERVICES_PER_CORE_MAX: usize = nacre_node::reactor::limits::PROXIED_SERVICES_MAX;
 
-/// Resources that one stream follows, of all types together. Answered in the same way.
+/// Maximum resources that one stream watches, across all types. Above: RESOURCE_EXHAUSTED.
 pub const RESOURCES_PER_STREAM_MAX: usize = 65_536;
 
-/// Types of resources that one stream asks for: istiod asks for some forty. Answered in the same
-/// way.
+/// Maximum resource types per stream; istiod requests about forty. Above: RESOURCE_EXHAUSTED.
 pub const TYPES_PER_STREAM_MAX: usize = 128;
 
-/// Bytes of resources after which a response ends, where the rest may follow in another one. Many
-/// gRPC clients take no message above 4 MiB.
+/// Bytes of resources after which a response is split, if the protocol allows that. Many gRPC
+/// clients reject messages above 4 MiB.
 pub const RESPONSE_BYTES: usize = 1 << 20;
 
-/// The largest share of the time that reading the names of all services may take, as a divisor.
+/// Listing all services may take at most 1/N of the time, where N is this value.
 pub const LOOK_SHARE: u32 = 50;
 
-/// Changes of the list of services that are kept for streams. Who missed more reads the whole list.
+/// Changes of the service list that are retained. A stream that missed more rereads the whole list.
 pub const CHANGES_KEPT: usize = 4_096;
 
-/// Pause before a call is repeated that the shard had no room for.
+/// Delay before retrying a call that the shard had no capacity for.
 pub const AGAIN: Duration = Duration::from_millis(100);
 
-/// How often streams of users look whether their rights have changed.
+/// How often authenticated streams check whether their permissions have changed.
 pub const RIGHTS_EVERY: Duration = Duration::from_secs(1);
 
 /// How long the clusters for a reconnecting state-of-the-world proxy wait for its request for
 /// endpoints, which has the names of the clusters that it uses.
 pub const RECONNECT_GRACE: Duration = Duration::from_secs(1);
 
-/// How often configs with route rules are looked for.
+/// How often configs are scanned for route rules.
 pub const RULES_EVERY: Duration = Duration::from_secs(1);

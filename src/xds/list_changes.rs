@@ -1,4 +1,4 @@
-//! Tells when the names of services have changed on some core.
+//! Watches all cores for changes of the service list.
 
 use super::limits::AGAIN;
 use nacre_node::reactor::shard_client::ShardClient;
@@ -13,16 +13,16 @@ use std::task::Poll;
 
 pub struct ListChanges {
     shard_client: ShardClient,
-    /// By core.
+    /// Indexed by core.
     places: Vec<Cursor>,
 }
 
-/// How far the changes of one core are known.
+/// The position in one core's sequence of changes.
 #[derive(Default)]
 struct Cursor {
     /// Number of the latest change.
     latest: Option<u64>,
-    /// The request that waits for the next one.
+    /// The long poll for the next change.
     asked: Option<Pin<Box<dyn Future<Output = Option<u64>>>>>,
 }
 
@@ -31,14 +31,14 @@ impl ListChanges {
         Self { shard_client, places: (0..cores).map(|_| Cursor::default()).collect() }
     }
 
-    /// Counts from now on.
+    /// Starts watching from the current position.
     pub async fn begin(&mut self) {
         for (core, place) in self.places.iter_mut().enumerate() {
             place.latest = ask(self.shard_client.clone(), Core(core as u16), None).await;
         }
     }
 
-    /// Ends after a change since the last one that was told, and after a while without one.
+    /// Waits for a change since the previous call, or until a long poll times out.
     pub async fn next(&mut self) {
         let is_answered = poll_fn(|cx| {
             let (mut has_ended, mut is_answered) = (false, true);
@@ -59,7 +59,8 @@ impl ListChanges {
     }
 }
 
-/// Number of the latest change, as soon as it is not `after`. `None`: the core has no room.
+/// Returns the number of the latest change once it differs from `after`. `None` if the core is
+/// overloaded.
 async fn ask(shard_client: ShardClient, core: Core, after: Option<u64>) -> Option<u64> {
     let look = |look| Call::Inspection { core, look: Box::new(look) };
     let call = look(Inspection::ListChange { after });

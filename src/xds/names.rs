@@ -1,4 +1,4 @@
-//! The names under which services are resources: those of Nacos, and shorter ones.
+//! Maps services to resource names and back: Nacos' names, and shorter forms.
 //!
 //! | Name | Resource |
 //! |---|---|
@@ -9,10 +9,10 @@
 
 use nacre_shards::key::{DEFAULT_GROUP, PUBLIC, ServiceKey};
 
-/// How Nacos writes its default group in names of hosts, which have no underscore.
+/// How Nacos writes its default group in host names, which cannot contain underscores.
 const DEFAULT_GROUP_SHOWN: &str = "DEFAULT-GROUP";
 
-/// Ends the names of routes.
+/// The suffix of route configuration names.
 const ROUTES: &str = "_route_config";
 
 /// A group that is really named `DEFAULT-GROUP`.
@@ -21,20 +21,21 @@ const HYPHENATED_GROUP: &str = "DEFAULT%2DGROUP";
 /// A dot in a group or namespace: dots separate the parts.
 const DOT: &str = "%2E";
 
-/// Text that would read as an escape, with its own escape. The first must be escaped first.
+/// Literal text that looks like an escape sequence, and its escaped form. The first entry must be
+/// applied first.
 const ESCAPED: [(&str, &str); 3] = [("%25", "%2525"), (DOT, "%252E"), ("%2D", "%252D")];
 
-/// Makes and reads names.
+/// Formats and parses resource names.
 #[derive(Debug, Clone)]
 pub struct Names {
-    /// The domain that all hosts are in, with a dot before it.
+    /// The domain suffix of all hosts, with a leading dot.
     domain: Box<str>,
 }
 
-/// What a name of routes leads to.
+/// The cluster that a route configuration targets, derived from its name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Target {
-    /// The cluster that a proxy has of a service, whose name contains a port.
+    /// The service's cluster for proxies, whose name contains a port.
     OfProxy,
     /// The cluster without a port in its name.
     Plain,
@@ -56,12 +57,12 @@ impl Names {
         format!("{}.{group}.{}{}", key.service(), escape(key.namespace()), self.domain)
     }
 
-    /// The cluster of a service, as proxies that ask for all get it.
+    /// The cluster name of a service for wildcard subscriptions.
     pub fn cluster(&self, key: &ServiceKey, port: u16) -> String {
         format!("outbound|{port}||{}", self.host(key))
     }
 
-    /// The service that a name means.
+    /// Parses a resource name into its service.
     pub fn service(&self, name: &str) -> Option<ServiceKey> {
         let name = match name.strip_prefix("outbound|") {
             Some(rest) => {
@@ -76,7 +77,8 @@ impl Names {
         let (last, group, service) = (parts.next(), parts.next(), parts.next());
         let (namespace, group, service) = match (last, group, service) {
             (Some(namespace), Some(group), Some(service)) => (namespace, group, service),
-            // A name with one dot is that of a service: group and namespace come together.
+            // A name with fewer than two dots is a bare service name: group and namespace are given
+            // together or not at all.
             _ => (PUBLIC, DEFAULT_GROUP, name),
         };
         let group = match group {
@@ -90,14 +92,14 @@ impl Names {
         ServiceKey::new(namespace, &group, service).ok().filter(|_| is_short && is_whole)
     }
 
-    /// The inverse of [`Names::cluster`].
+    /// The inverse of [`ResourceNames::cluster`].
     pub fn service_of_cluster(&self, name: &str) -> Option<ServiceKey> {
         let (port, _) = name.strip_prefix("outbound|")?.split_once("||")?;
         let port = port.parse().ok().filter(|port| *port > 0)?;
         self.service(name).filter(|key| self.cluster(key, port) == name)
     }
 
-    /// Which cluster routes of this name lead to.
+    /// The cluster that the route configuration with this name targets.
     pub fn target(&self, routes: &str) -> Target {
         if routes.ends_with(ROUTES) { Target::OfProxy } else { Target::Plain }
     }

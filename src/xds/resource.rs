@@ -5,7 +5,7 @@ use bytes::Bytes;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-/// See the head of this file. Shared by all streams that have it.
+/// An encoded xDS resource, shared by all streams that send it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Resource {
     pub name: Rc<str>,
@@ -13,8 +13,8 @@ pub struct Resource {
     pub content: Bytes,
 }
 
-/// A number made of name and content. So it is the same after a restart, on each core, and for
-/// clients of both protocols.
+/// A hash of name and content, so it is the same after a restart, on each core, and in both
+/// protocols.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Version(pub u64);
 
@@ -27,17 +27,17 @@ impl Version {
         format!("{:x}", self.0)
     }
 
-    /// A version that a client has told.
+    /// Parses a version that a client sent.
     pub fn parse(text: &str) -> Option<Self> {
         u64::from_str_radix(text, 16).ok().map(Self)
     }
 }
 
-/// The fields of a resource without its name, which is its field 1 in each type that we send.
+/// The encoded fields of a resource except its name, which is field 1 in every type that we send.
 #[derive(Debug)]
 pub struct Content {
     fields: Vec<u8>,
-    /// The resource under the name that was asked for last: nearly all clients use the same.
+    /// The resource under the most recently requested name: nearly all clients use the same name.
     known: RefCell<Option<Rc<Resource>>>,
 }
 
@@ -51,7 +51,7 @@ impl Content {
             return Rc::clone(known);
         }
         let mut bytes = Vec::with_capacity(name.len() + self.fields.len() + 4);
-        // Field 1, a text.
+        // Field 1, length-delimited.
         bytes.push(1 << 3 | 2);
         write_length(&mut bytes, name.len());
         bytes.extend_from_slice(name.as_bytes());

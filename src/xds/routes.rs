@@ -1,5 +1,5 @@
-//! Listeners and routes. A listener is for gRPC clients without a proxy and opens no port; proxies
-//! have listeners of their own, and take routes from here if they want.
+//! Listeners and routes. A listener is an API listener for proxyless gRPC clients and opens no
+//! port; proxies have their own listeners and may fetch routes from here.
 
 use super::resource::{Content, Resource};
 use nacre_proto::standard::Message;
@@ -10,7 +10,7 @@ use nacre_proto::xds::envoy::{
 };
 use std::rc::Rc;
 
-/// A listener that takes the routes of the same name.
+/// A listener that uses the route configuration of the same name.
 pub fn listener(name: &Rc<str>) -> Rc<Resource> {
     let manager = HttpConnectionManager {
         stat_prefix: "nacre".to_owned(),
@@ -29,7 +29,7 @@ pub fn listener(name: &Rc<str>) -> Rc<Resource> {
     Content::new(listener.encode_to_vec()).named(name)
 }
 
-/// Routes without a name: every request goes to this cluster.
+/// An unnamed route configuration that sends every request to this cluster.
 pub fn to_cluster(cluster: &str) -> RouteConfiguration {
     let route = Route {
         r#match: Some(RouteMatch { prefix: Some(String::new()), ..RouteMatch::default() }),

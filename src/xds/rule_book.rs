@@ -1,8 +1,8 @@
-//! Route rules from configs, by the service whose requests they are for. Looked for as long as a
-//! client has routes.
+//! Route rules from configs, indexed by the service that they apply to. Configs are scanned as long
+//! as a client subscribes to routes.
 //!
-//! Rules count for services of their config's own namespace: who may write configs of one namespace
-//! must not lead away requests for another.
+//! Rules apply only to services in their config's namespace: write access to the configs of one
+//! namespace must not allow redirecting another's traffic.
 
 use super::limits::RULES_EVERY;
 use super::names::Names;
@@ -18,7 +18,7 @@ use std::collections::HashMap;
 use std::rc::{Rc, Weak};
 use std::sync::{Arc, LazyLock};
 
-/// The tag of such configs; case and hyphens do not count.
+/// The tag of configs with route rules; case and hyphens are ignored.
 const TAG: &str = "virtualservice";
 
 /// The last valid rules of each config on any core. A core reads configs only while it serves
@@ -26,19 +26,19 @@ const TAG: &str = "virtualservice";
 static LAST_VALID: LazyLock<ArcSwap<HashMap<ConfigKey, Arc<Rules>>>> =
     LazyLock::new(ArcSwap::default);
 
-/// The rules known to one core.
+/// One core's cache of route rules.
 pub struct RuleBook {
     tables: Arc<Tables>,
     names: Names,
     inner: RefCell<Inner>,
     streams: RefCell<Vec<Weak<Signal>>>,
-    /// The task that looks.
+    /// The scan task.
     task: RefCell<Option<Task<()>>>,
 }
 
 #[derive(Default)]
 struct Inner {
-    /// The tables at the last look. Only those that were replaced are read again.
+    /// The tables at the last scan. Only those that were replaced are read again.
     seen: Vec<Arc<Slot>>,
     configs: Configs,
     by_service: HashMap<ServiceKey, Arc<Rules>, ahash::RandomState>,
@@ -50,7 +50,7 @@ type Configs = HashMap<ConfigKey, Known, ahash::RandomState>;
 struct Known {
     slot: u32,
     md5: Md5,
-    /// The latest ones that were valid.
+    /// The last valid rules.
     rules: Option<Arc<Rules>>,
 }
 
@@ -60,7 +60,7 @@ impl RuleBook {
         Rc::new(Self { tables, names, inner, streams, task })
     }
 
-    /// Tells a stream of changes as long as its signal lives.
+    /// Notifies a stream of changes until its signal is dropped.
     pub fn follow(self: &Rc<Self>, signal: &Rc<Signal>) {
         self.streams.borrow_mut().push(Rc::downgrade(signal));
         let mut task = self.task.borrow_mut();
@@ -75,8 +75,8 @@ impl RuleBook {
         self.inner.borrow().by_service.get(key).cloned()
     }
 
-    /// The service that a name in rules means: without group and namespace one of the same
-    /// namespace as the rules' own service.
+    /// Resolves a service name in a rule. A bare name refers to the namespace of the service that
+    /// the rules apply to.
     pub fn service(&self, name: &str, namespace: &str) -> Option<ServiceKey> {
         let key = self.names.service(name)?;
         if name.contains('.') {
@@ -85,7 +85,7 @@ impl RuleBook {
         ServiceKey::new(namespace, key.group(), key.service()).ok()
     }
 
-    /// Reads what has changed. Returns whether rules are different now.
+    /// Reads the changed configs. Returns whether the rules have changed.
     fn look(&self) -> bool {
         let inner = &mut *self.inner.borrow_mut();
         let mut has_changed = false;
@@ -108,7 +108,7 @@ impl RuleBook {
                     let service = self.service(host, namespace);
                     let service = service.filter(|service| service.namespace() == namespace);
                     if let (Some(service), Some(rules)) = (service, &known.rules) {
-                        // Of several configs the first one in order counts.
+                        // If several configs match, the first by name wins.
                         inner.by_service.entry(service).or_insert_with(|| Arc::clone(rules));
                     }
                 }
@@ -193,7 +193,7 @@ async fn look_again(book: Weak<RuleBook>) {
             signal.is_some()
         });
         if streams.is_empty() {
-            // Tables that were replaced need not be kept.
+            // Release the tables, which may be replaced meanwhile.
             of.inner.borrow_mut().seen.clear();
             return;
         }

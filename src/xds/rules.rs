@@ -1,6 +1,5 @@
-//! Route rules that people publish as configs: Istio's `VirtualService`, as far as it is understood
-//! here. What is not understood makes the whole config invalid: a rule that lost one of its
-//! conditions would send requests where they must not go.
+//! Route rules that users publish as configs: a subset of Istio's `VirtualService`. Any unsupported
+//! field makes the whole config invalid, because ignoring a condition would misroute requests.
 
 use super::regex;
 use nacre_proto::xds::envoy::{
@@ -15,7 +14,7 @@ use std::collections::BTreeMap;
 /// Bytes of one config with rules; a longer one is invalid.
 const RULES_BYTES_MAX: usize = 256 * 1024;
 
-/// Nodes and depth of its YAML.
+/// Limits on the number of YAML nodes and on their depth.
 const NODES_MAX: usize = 16_384;
 const DEPTH_MAX: usize = 16;
 
@@ -45,7 +44,7 @@ struct Spec {
 struct Rule {
     #[serde(default, rename = "name")]
     _name: Option<IgnoredAny>,
-    /// One of them must hold; without any, every request is meant.
+    /// At least one must match; if there are none, every request matches.
     #[serde(default, rename = "match")]
     conditions: Vec<Condition>,
     #[serde(default)]
@@ -130,10 +129,10 @@ pub enum RulesError {
     Rule { index: usize, reason: String },
 }
 
-/// Reads the rules of a config.
+/// Parses the rules of a config.
 ///
 /// # Errors
-/// What is wrong, and where.
+/// The config is invalid; the error has the reason and location.
 pub fn read(text: &str) -> Result<Rules, RulesError> {
     if text.len() > RULES_BYTES_MAX {
         return Err(RulesError::TooLarge(text.len()));
@@ -198,18 +197,18 @@ fn options() -> Options {
 }
 
 impl Rules {
-    /// Names of the services whose requests the rules are for.
+    /// The names of the services that the rules apply to.
     pub fn hosts(&self) -> &[String] {
         &self.0.hosts
     }
 
-    /// Names of the services where requests go.
+    /// The names of the destination services.
     pub fn destinations(&self) -> impl Iterator<Item = &str> {
         let shares = self.0.http.iter().flat_map(|rule| &rule.route);
         shares.map(|share| share.destination.host.as_str())
     }
 
-    /// The routes, still without a name. `cluster` is the one of a destination.
+    /// Builds an unnamed route configuration. `cluster` maps a destination to its cluster name.
     pub fn routes(&self, cluster: impl Fn(&str) -> String) -> RouteConfiguration {
         let routes = self.0.http.iter().flat_map(|rule| {
             let conditions = match rule.conditions.is_empty() {
@@ -281,7 +280,7 @@ impl Condition {
 }
 
 impl Text {
-    /// Exact text, prefix, and regular expression: one of them.
+    /// Exact value, prefix and regular expression; exactly one is set.
     fn clone_parts(&self) -> (Option<String>, Option<String>, Option<String>) {
         match self {
             Text::Exact(text) => (Some(text.clone()), None, None),

@@ -1,4 +1,4 @@
-//! A service as istiod knows it: a `ServiceEntry`, also wrapped with metadata.
+//! Converts a service to a `ServiceEntry` for istiod, both bare and wrapped with metadata.
 
 use super::endpoints;
 use super::names::Names;
@@ -19,24 +19,24 @@ use std::rc::Rc;
 
 const HOST_BYTES_MAX: usize = 253;
 
-/// The entry alone, and wrapped.
+/// An encoded `ServiceEntry`, bare and wrapped with metadata.
 #[derive(Debug)]
 pub struct Entry {
     pub bare: Rc<Resource>,
     pub wrapped: Rc<Resource>,
 }
 
-/// What an entry is made of besides instances.
+/// The inputs of an entry besides its instances.
 pub struct EntryParams {
     pub host: String,
     pub port: u16,
     pub protocol: Protocol,
-    /// When the service was seen first, Unix ms.
+    /// When the service was first seen, Unix ms.
     pub since: u64,
 }
 
-/// Istio refuses entries whose host is no name of DNS. So other characters become `-`; `None` if
-/// the name is too long.
+/// Istio rejects entries whose host is not a valid DNS name, so other characters become `-`. `None`
+/// if a label is empty or the name is too long.
 pub fn host(name: &str) -> Option<String> {
     let name = name.replace("%2E", ".").replace("%2D", "-");
     let fits = |byte: char| byte.is_ascii_alphanumeric() || byte == '.';
@@ -47,7 +47,7 @@ pub fn host(name: &str) -> Option<String> {
     is_host.then(|| labels.join("."))
 }
 
-/// The services whose host is also that of another one, ignoring case. Istio would merge their
+/// The services whose host collides with another's, ignoring case. Istio would merge their
 /// endpoints. The service whose name is closest to the host keeps it, on every node.
 pub fn displaced(names: &Names, services: &BTreeSet<ServiceKey>) -> BTreeSet<ServiceKey> {
     let (mut holders, mut displaced) = (HashMap::new(), BTreeSet::new());
@@ -95,7 +95,7 @@ pub fn make(key: &ServiceKey, of: &EntryParams, instances: &[Instance]) -> Entry
         resolution: Resolution::Static.into(),
         endpoints: endpoints.collect(),
     };
-    // The name of the object in Istio's store, within a namespace there.
+    // The object's name in Istio's store, as `namespace/name`.
     let name = format!("{}/{}", key.namespace(), of.host.to_ascii_lowercase());
     let bare = Resource::new(name.as_str().into(), entry.encode_to_vec().into());
     let metadata = Metadata {
@@ -107,7 +107,7 @@ pub fn make(key: &ServiceKey, of: &EntryParams, instances: &[Instance]) -> Entry
     };
     let body = Any::of(SERVICE_ENTRY, &entry);
     let wrapped = istio::Resource { metadata: Some(metadata), body: Some(body) };
-    // Its time of creation is no reason to send it again.
+    // The version excludes the creation time, so that it does not cause a resend.
     let wrapped = Resource { content: wrapped.encode_to_vec().into(), ..bare.clone() };
     Entry { bare: Rc::new(bare), wrapped: Rc::new(wrapped) }
 }
@@ -119,7 +119,7 @@ fn locality(instance: &Instance) -> String {
     known.collect::<Vec<_>>().join("/")
 }
 
-/// The cluster, and metadata that Kubernetes would take as labels, with keys in lower case.
+/// The cluster, and the metadata entries that are valid Kubernetes labels, with keys in lower case.
 fn labels(instance: &Instance) -> BTreeMap<String, String> {
     let pairs = instance.metadata.iter().flatten();
     let pairs = pairs.map(|(key, value)| (key.to_ascii_lowercase(), value.clone()));

@@ -1,5 +1,5 @@
-//! The names of all services, for streams that ask for all resources of a type. Looked at when they
-//! change, as long as there is such a stream.
+//! The names of all services, for wildcard subscriptions. They are rescanned on change as long as
+//! such a subscription exists.
 
 use super::limits::{AGAIN, CHANGES_KEPT, LOOK_SHARE};
 use super::list_changes::ListChanges;
@@ -17,23 +17,23 @@ use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::{Rc, Weak};
 
-/// The names known to one core.
+/// One core's cache of the service names.
 pub struct Directory {
     shard_client: ShardClient,
     cores: u16,
     list: RefCell<List>,
     streams: RefCell<Vec<Weak<Signal>>>,
-    /// The task that looks.
+    /// The scan task.
     task: RefCell<Option<Task<()>>>,
 }
 
 /// The names, and their latest changes.
 #[derive(Debug, Default)]
 pub struct List {
-    /// False until the first look has ended.
+    /// False until the first scan has completed.
     pub is_known: bool,
     pub names: BTreeSet<ServiceKey>,
-    /// Each with whether it has come or gone.
+    /// Each with `true` if the service was added, `false` if it was removed.
     changes: VecDeque<(ServiceKey, bool)>,
     /// Number of the latest change.
     latest: u64,
@@ -43,19 +43,20 @@ pub struct List {
 }
 
 impl List {
-    /// Number of the latest change, for [`List::since`].
+    /// Number of the latest change, for [`ServiceList::since`].
     pub fn latest(&self) -> u64 {
         self.latest
     }
 
-    /// The changes after this one. `None`: too many, so read all names.
+    /// The changes after number `seen`. `None` if they are no longer retained: read all names
+    /// instead.
     pub fn since(&self, seen: u64) -> Option<impl Iterator<Item = &(ServiceKey, bool)>> {
         let missed = usize::try_from(self.latest - seen).unwrap_or(usize::MAX);
         let skip = self.changes.len().checked_sub(missed)?;
         Some(self.changes.iter().skip(skip))
     }
 
-    /// Whether another service has this one's host in Istio.
+    /// Whether another service holds this service's host name in Istio.
     pub fn is_displaced(&self, names: &Names, key: &ServiceKey) -> bool {
         let find = || {
             let displaced = service_entry::displaced(names, &self.names);
@@ -69,7 +70,7 @@ impl List {
         self.displaced.get_or_init(find).contains(key)
     }
 
-    /// Takes the names that a look has found. Returns whether something is new.
+    /// Replaces the names with the result of a scan. Returns whether anything changed.
     fn take(&mut self, found: BTreeSet<ServiceKey>) -> bool {
         let come = found.difference(&self.names).map(|key| (key.clone(), true));
         let gone = self.names.difference(&found).map(|key| (key.clone(), false));
@@ -93,7 +94,7 @@ impl Directory {
         Rc::new(Self { shard_client, cores, list, streams, task })
     }
 
-    /// Tells a stream of changes as long as its signal lives.
+    /// Notifies a stream of changes until its signal is dropped.
     pub fn follow(self: &Rc<Self>, signal: &Rc<Signal>) {
         self.streams.borrow_mut().push(Rc::downgrade(signal));
         let mut task = self.task.borrow_mut();
@@ -106,7 +107,7 @@ impl Directory {
         self.list.borrow()
     }
 
-    /// The names of all cores. `None`: one had no room for the question.
+    /// Collects the names from all cores. `None` if a core was overloaded.
     async fn look(&self) -> Option<BTreeSet<ServiceKey>> {
         let mut found = BTreeSet::new();
         for core in (0..self.cores).map(Core) {
@@ -125,7 +126,7 @@ impl Directory {
         Some(found)
     }
 
-    /// Returns whether a stream is left.
+    /// Notifies the streams if `is_new`. Returns whether any stream is left.
     fn tell(&self, is_new: bool) -> bool {
         let mut streams = self.streams.borrow_mut();
         streams.retain(|signal| {
@@ -152,7 +153,7 @@ async fn look_again(directory: Weak<Directory>) {
         let is_known = found.is_some();
         let is_new = found.is_some_and(|found| of.list.borrow_mut().take(found));
         if !of.tell(is_new) {
-            // The next stream must not take an old list for the present one.
+            // The next stream must not see a stale list.
             *of.list.borrow_mut() = List::default();
             return;
         }

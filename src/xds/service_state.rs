@@ -1,4 +1,4 @@
-//! A service at one revision, as the resources that proxies are given. Each is encoded once.
+//! The xDS resources of a service at one revision. Each is encoded once.
 
 use super::endpoints::{self, Endpoints};
 use super::names::Names;
@@ -17,7 +17,7 @@ use std::cell::OnceCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// What instances speak, from their metadata.
+/// The application protocol of instances, from their metadata.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Protocol {
     #[default]
@@ -27,7 +27,7 @@ pub enum Protocol {
 }
 
 impl Protocol {
-    /// Of the metadata key `protocol`.
+    /// Parses the value of the metadata key `protocol`.
     fn of(text: &str) -> Self {
         match text.to_ascii_lowercase().as_str() {
             "grpc" | "grpcs" | "tri" | "triple" | "http2" | "h2" | "h2c" => Self::Grpc,
@@ -46,28 +46,28 @@ impl Protocol {
     }
 }
 
-/// See the head of this file.
+/// A service at one revision, with its encoded resources.
 pub struct ServiceState {
     key: ServiceKey,
     view: Arc<View>,
-    /// In the name of its cluster. 0 if it never had an instance.
+    /// The port in its cluster name. 0 if it never had an instance.
     pub port: u16,
-    /// It has no instance that could be asked.
+    /// It has no instance that can receive traffic.
     pub is_empty: bool,
     protocol: Protocol,
     /// The name of its cluster for proxies.
     pub cluster_name: Rc<str>,
     cluster: Content,
     endpoints: Content,
-    /// `None` inside: the same.
+    /// Holds `None` if it would equal `endpoints`.
     endpoints_by_weight: OnceCell<Option<Content>>,
-    /// With the plain host, and with the unique one.
+    /// The `ServiceEntry` with the plain host, and with the unique one.
     entries: [OnceCell<Option<service_entry::Entry>>; 2],
 }
 
 impl ServiceState {
-    /// `earlier` is the state before. A port stays as long as the service is followed, since the
-    /// name of the cluster depends on it.
+    /// `earlier` is the previous state. The port is fixed while the service is watched, since the
+    /// cluster name depends on it.
     pub fn new(key: &ServiceKey, view: Arc<View>, names: &Names, earlier: Option<&Self>) -> Self {
         let instances = instances(&view);
         let least = instances.iter().filter_map(|of| u16::try_from(of.port).ok());
@@ -111,7 +111,7 @@ impl ServiceState {
         self.endpoints.named(name)
     }
 
-    /// For clients that follow weights of localities only.
+    /// The endpoints for clients that honour only locality weights.
     pub fn endpoints_by_weight(&self, name: &Rc<str>) -> Rc<Resource> {
         let make = || {
             let endpoints = endpoints::by_weight(&instances(&self.view))?;
@@ -121,8 +121,8 @@ impl ServiceState {
         other.as_ref().unwrap_or(&self.endpoints).named(name)
     }
 
-    /// `None` if the service has no port yet, or a name that no host can have. `since` is when it
-    /// was seen first, Unix ms.
+    /// `None` if the service has no port yet, or its name cannot be a host name. `since` is when it
+    /// was first seen, Unix ms.
     pub fn entry(
         &self,
         names: &Names,
@@ -149,12 +149,12 @@ impl ServiceState {
 
 /// Enabled instances, healthy or not.
 fn instances(view: &View) -> Vec<Instance> {
-    // The text is our own.
+    // The server encoded this JSON itself, so it is valid.
     let info: Result<ServiceInfo, _> = serde_json::from_slice(&view.body(&Filter::all()));
     info.map(|info| info.hosts).unwrap_or_default()
 }
 
-/// A cluster without its name, which is also that of its endpoints.
+/// An unnamed cluster; its endpoints resource has the same name as the cluster.
 fn cluster(protocol: Protocol) -> Cluster {
     let http2 = ExplicitHttpConfig { http2_protocol_options: Some(Empty {}) };
     let options = HttpProtocolOptions { explicit_http_config: Some(http2) };

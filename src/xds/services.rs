@@ -1,5 +1,5 @@
-//! The services that streams of this core follow. Each is followed once and encoded once, whatever
-//! the number of streams, and forgotten with the last of them.
+//! The services that this core's streams watch. Each is watched and encoded once, whatever the
+//! number of streams, and dropped with the last of them.
 
 use super::limits::{AGAIN, SERVICES_PER_CORE_MAX};
 use super::names::Names;
@@ -15,30 +15,30 @@ use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::{Rc, Weak};
 
-/// All of one core.
+/// The watched services of one core.
 pub struct Services {
     shard_client: ShardClient,
     names: Names,
     followed: RefCell<HashMap<ServiceKey, Weak<Service>, RandomState>>,
-    /// The latest id.
+    /// The last assigned id.
     latest: Cell<u64>,
 }
 
-/// A followed service.
+/// A watched service.
 pub struct Service {
-    /// By which streams are told that it has changed. Never used again.
+    /// Identifies the service in change notifications. Never reused.
     pub id: u64,
     pub key: ServiceKey,
     /// The text of the key.
     text: Rc<str>,
-    /// `None` until the owner core has answered.
+    /// `None` until the owner core has responded.
     state: RefCell<Option<Rc<ServiceState>>>,
-    /// Its name is one that no service can have.
+    /// Its name is not a valid service name.
     is_impossible: Cell<bool>,
-    /// Revision of the first state, which is a time too (Unix ms).
+    /// The revision of the first state, which is also a timestamp (Unix ms).
     since: Cell<u64>,
     streams: RefCell<Vec<Weak<Signal>>>,
-    /// Dropping it ends the task that follows.
+    /// Dropping it cancels the watch task.
     task: RefCell<Option<Task<()>>>,
     home: Weak<Services>,
 }
@@ -57,7 +57,7 @@ impl Services {
         self.followed.borrow().len()
     }
 
-    /// A service, which is followed as long as somebody has it.
+    /// Returns a service, which is watched as long as a reference to it exists.
     pub fn follow(self: &Rc<Self>, key: &ServiceKey) -> Result<Rc<Service>, Full> {
         match self.known(key) {
             Some(service) => Ok(service),
@@ -66,13 +66,13 @@ impl Services {
         }
     }
 
-    /// Wakes every stream that follows a service.
+    /// Wakes every stream that watches a service.
     pub fn wake_streams(&self) {
         let services: Vec<_> = self.followed.borrow().values().filter_map(Weak::upgrade).collect();
         services.iter().for_each(|service| service.tell());
     }
 
-    /// A service that is followed already.
+    /// Returns a service if it is already watched.
     pub fn known(&self, key: &ServiceKey) -> Option<Rc<Service>> {
         self.followed.borrow().get(key).and_then(Weak::upgrade)
     }
@@ -106,13 +106,13 @@ impl Service {
         self.is_impossible.get()
     }
 
-    /// When it was seen first, Unix ms.
+    /// When it was first seen, Unix ms.
     pub fn since(&self) -> u64 {
         self.since.get()
     }
 
-    /// A text that is the name of a resource of this service. The usual names are the same object
-    /// for all streams.
+    /// Interns a resource name of this service: the usual names share one allocation among all
+    /// streams.
     pub fn shared(&self, name: &str) -> Rc<str> {
         let state = self.state.borrow();
         let names = [Some(&self.text), state.as_ref().map(|state| &state.cluster_name)];
@@ -120,17 +120,17 @@ impl Service {
         known.map_or_else(|| name.into(), Rc::clone)
     }
 
-    /// Tells a stream of changes from now on.
+    /// Subscribes a stream to changes.
     pub fn join(&self, signal: &Rc<Signal>) {
         let mut streams = self.streams.borrow_mut();
         if streams.len() == streams.capacity() {
-            // Streams that have ended did not leave one by one.
+            // Streams that have ended do not unsubscribe.
             streams.retain(|signal| signal.strong_count() > 0);
         }
         streams.push(Rc::downgrade(signal));
     }
 
-    /// A stream goes on without it. One that ends need not say so.
+    /// Unsubscribes a stream that stays open. A stream that ends need not call this.
     pub fn leave(&self, signal: &Rc<Signal>) {
         let mut streams = self.streams.borrow_mut();
         let is_same = |known: &Weak<Signal>| std::ptr::eq(known.as_ptr(), Rc::as_ptr(signal));
@@ -154,7 +154,7 @@ impl Drop for Service {
     }
 }
 
-/// Keeps the state of a service until nobody follows it.
+/// Keeps the state of a service up to date until it is no longer watched.
 async fn follow(shard_client: ShardClient, names: Names, service: Weak<Service>) {
     let Some(key) = service.upgrade().map(|service| service.key.clone()) else { return };
     let name = Name {

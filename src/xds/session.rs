@@ -1,4 +1,4 @@
-//! What one stream follows, and its next response.
+//! The subscriptions of one stream, and how its next response is built.
 
 use super::Xds;
 use super::cluster_names::ClusterNames;
@@ -22,26 +22,26 @@ use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-/// See the head of this file.
+/// The state of one xDS stream.
 pub struct Session {
     pub xds: Rc<Xds>,
     pub protocol: Protocol,
-    /// The type of a service that has one only.
+    /// The resource type, if the method serves only one.
     pub only: Option<&'static str>,
     pub signal: Rc<Signal>,
     pub reader: Reader,
     pub watches: Vec<Watch>,
-    /// It follows weights of localities only, as all gRPC libraries do.
+    /// The client is a gRPC library, which honours only locality weights.
     pub is_grpc: bool,
-    /// What is made of a service, by its id.
+    /// The entries that are derived from each service, by service id.
     uses: HashMap<u64, Uses, ahash::RandomState>,
-    /// Routes whose rules lead to a service, by its id.
+    /// The route entries whose rules have a service as destination, by service id.
     leading: HashMap<u64, HashSet<Place, ahash::RandomState>, ahash::RandomState>,
-    /// The latest change of the list of services that was looked at; `None` without a wildcard.
+    /// The last processed change of the service list; `None` without a wildcard subscription.
     seen: Option<u64>,
-    /// The client has asked for routes.
+    /// The client has subscribed to routes.
     has_routes: bool,
-    /// Something is not told yet, because this node has just started.
+    /// An update is being withheld, because this node has just started.
     pub is_withholding: Cell<bool>,
     pub cluster_names: ClusterNames,
     /// Until when a reconnecting proxy may still name its clusters. See [`RECONNECT_GRACE`].
@@ -49,14 +49,15 @@ pub struct Session {
     responses: u64,
 }
 
-/// Position in `watches`, and name of an entry there.
+/// An index into `watches`, and the name of an entry in that watch.
 type Place = (usize, Rc<str>);
 
-/// Entries that are made of one service: nearly always one or two, of thousands of services.
+/// The entries derived from one service: nearly always one or two, for each of thousands of
+/// services.
 #[derive(Default)]
 struct Uses {
     live: usize,
-    /// Also of some entries that are gone.
+    /// May include removed entries.
     places: Vec<Place>,
 }
 
@@ -69,7 +70,7 @@ impl Uses {
         self.places.push(place);
     }
 
-    /// After an entry was removed. Returns whether one is left.
+    /// Call after an entry was removed. Returns whether any is left.
     fn remove(&mut self, watches: &[Watch]) -> bool {
         self.live -= 1;
         if self.places.len() > 2 * self.live + 2 {
@@ -79,7 +80,7 @@ impl Uses {
     }
 }
 
-/// The state of an entry.
+/// The result of resolving an entry to a resource.
 enum Found {
     /// Not known yet, or withheld: the client keeps what it has.
     Unknown,
@@ -114,7 +115,8 @@ impl Session {
         }
     }
 
-    /// Follows a resource. `service` is that of a wildcard; otherwise the name says which.
+    /// Subscribes to a resource. `service` is set for wildcard entries; otherwise it is parsed from
+    /// the name.
     pub fn add(&mut self, at: usize, name: &str, service: Option<ServiceKey>) -> Outcome<()> {
         let resources: usize = self.watches.iter().map(|watch| watch.entries.len()).sum();
         if resources >= RESOURCES_PER_STREAM_MAX {
@@ -142,13 +144,13 @@ impl Session {
         Ok(())
     }
 
-    /// For digests that no client can foresee.
+    /// A randomly keyed hasher, so that clients cannot predict digests.
     pub fn hashes(&self) -> &ahash::RandomState {
         self.uses.hasher()
     }
 
-    /// Follows the services where route rules send the requests of this entry: the names of their
-    /// clusters depend on them.
+    /// Watches the destination services of this entry's route rules, because the routes contain
+    /// their cluster names.
     fn follow_destinations(&mut self, at: usize, key: &Rc<str>) -> Outcome<()> {
         let xds = Rc::clone(&self.xds);
         let Some(service) = xds.names.service(key) else { return Ok(()) };
@@ -177,14 +179,14 @@ impl Session {
         self.uses.contains_key(&service.id) || self.leading.contains_key(&service.id)
     }
 
-    /// Is told of changes from now on. Call it before the first use is noted.
+    /// Subscribes to changes of the service. Call it before the first use is recorded.
     fn join(&self, service: &Service) {
         if !self.has_use_of(service) {
             service.join(&self.signal);
         }
     }
 
-    /// Follows a resource no more.
+    /// Unsubscribes from a resource.
     pub fn remove(&mut self, at: usize, key: &str) {
         let Some(entry) = self.watches[at].remove(key) else { return };
         if let Some(service) = entry.service {
@@ -207,14 +209,14 @@ impl Session {
         }
     }
 
-    /// Is told of changes no more, if nothing is made of the service any more.
+    /// Unsubscribes from changes of the service if no entry uses it any more.
     fn leave(&self, service: &Service) {
         if !self.has_use_of(service) {
             service.leave(&self.signal);
         }
     }
 
-    /// Follows all services there are, for this type.
+    /// Starts the wildcard subscription of a type.
     pub fn add_all(&mut self, at: usize) -> Outcome<()> {
         self.watches[at].is_wildcard = true;
         if self.seen.is_none() {
@@ -239,13 +241,14 @@ impl Session {
         }
     }
 
-    /// How long a response that would take something from a reconnecting client is still withheld.
+    /// How much longer a response that would remove resources from a reconnecting client is
+    /// withheld.
     pub fn withholding_left(&self) -> Duration {
         let grace = self.grace_end.map(|end| end.saturating_duration_since(now()));
         self.xds.redo.left().max(grace.unwrap_or_default())
     }
 
-    /// Notes what has changed.
+    /// Marks the entries that are affected by the changes as dirty.
     pub fn changed(&mut self, changes: &Changes) -> Outcome<()> {
         for id in &changes.services {
             let leading = self.leading.get(id).into_iter().flatten();
@@ -311,14 +314,15 @@ impl Session {
             return Found::Absent;
         }
         if !self.reader.may_read(&of_service(&service.key)) {
-            // Who replaces a role in two steps takes no cluster from a proxy in between.
+            // Keep what was sent, so that replacing a role in two steps does not remove a proxy's
+            // clusters in between.
             return if entry.sent.is_some() { Found::Unknown } else { Found::Absent };
         }
         if watch.kind == Kind::Listener {
             return Found::Present(routes::listener(key));
         }
         let Some(state) = service.state() else { return Found::Unknown };
-        // Those who provide the service may not be back yet.
+        // The service's providers may not have re-registered yet.
         if state.is_empty && entry.sent.is_none() && watch.has_returned() && self.xds.is_early() {
             self.is_withholding.set(true);
             return Found::Unknown;
@@ -346,7 +350,7 @@ impl Session {
         resource.map_or(Found::Absent, Found::Present)
     }
 
-    /// The routes of requests to a service: to its cluster, or where rules say.
+    /// The routes for a service: to its cluster, or to the destinations of its rules.
     fn routes(&self, name: &Rc<str>, service: &ServiceKey) -> Found {
         let is_open = Cell::new(false);
         let cluster = |to: &ServiceKey| {
@@ -381,7 +385,7 @@ impl Session {
         sent.next().map_or_else(|| self.xds.names.cluster(key, 0), |sent| (*sent.name).to_owned())
     }
 
-    /// The next response that is due. What has changed while the last one was sent is in it.
+    /// The next response to send. It includes all changes since the previous one.
     pub fn respond(&mut self) -> Option<Encoded> {
         for kind in Kind::ALL {
             for at in 0..self.watches.len() {
@@ -409,10 +413,10 @@ impl Session {
         None
     }
 
-    /// All resources of a type, if one of them has changed.
+    /// A response with all resources of a type, if any of them has changed.
     fn whole(&mut self, watch: &mut Watch) -> Option<Encoded> {
         if watch.is_owed && !self.is_settled(watch) {
-            // The first response must not take from the client what it has.
+            // The first response must not remove resources that the client already has.
             return None;
         }
         let mut is_news = watch.is_owed || !watch.lost.is_empty();
@@ -420,7 +424,7 @@ impl Session {
             let Some(entry) = watch.entries.get(&key) else { continue };
             let is_owed = entry.is_owed;
             let now = match self.find(watch, &key, entry) {
-                // Its service tells when it is known.
+                // The service sends a notification once its state is known.
                 Found::Unknown => continue,
                 Found::Absent => None,
                 Found::Present(now) => Some(now),
@@ -444,7 +448,8 @@ impl Session {
         let must_wait =
             self.xds.is_early() || (may_name_clusters && !self.withholding_left().is_zero());
         if watch.known_sum.is_some_and(|known| known != watch.sum) && must_wait {
-            // The client has something that is not here yet, or has it under another name.
+            // The client has a resource that this node does not have yet, or has under another
+            // name.
             self.is_withholding.set(true);
             return None;
         }
@@ -454,12 +459,13 @@ impl Session {
         Some(self.encode(watch, resources, Vec::new()))
     }
 
-    /// What has changed of a type, as much as one response holds.
+    /// A response with the changed resources of a type, up to the size limit.
     fn part(&mut self, watch: &mut Watch) -> Option<Encoded> {
         let must_settle = watch.is_owed || !watch.known.is_empty();
         let is_settled = !must_settle || self.is_settled(watch);
         if watch.is_owed && !is_settled {
-            // The first response is whole, as far as one can be: a proxy begins to serve with it.
+            // The first response is as complete as possible, because a proxy starts serving with
+            // it.
             return None;
         }
         let (mut resources, mut removed, mut bytes) = (Vec::new(), Vec::new(), 0);
@@ -470,7 +476,7 @@ impl Session {
             let Some(entry) = watch.entries.get(&key) else { continue };
             let is_owed = entry.is_owed;
             match self.find(watch, &key, entry) {
-                // Its service tells when it is known.
+                // The service sends a notification once its state is known.
                 Found::Unknown => {}
                 Found::Absent => {
                     let had = watch.set_sent(&key, None).map(|had| Rc::clone(&had.name));
@@ -505,12 +511,12 @@ impl Session {
         Some(self.encode(watch, resources, removed))
     }
 
-    /// Whether the client has got all that it asked for, as far as it exists.
+    /// Whether the client has received all requested resources that exist.
     pub fn has_answered(&self) -> bool {
         self.watches.iter().all(|watch| !watch.is_owed && self.is_settled(watch))
     }
 
-    /// Whether the state of everything that the client lacks is known.
+    /// Whether every entry that has not been sent yet can be resolved.
     fn is_settled(&self, watch: &Watch) -> bool {
         let is_open = |(key, entry): (&Rc<str>, &Entry)| {
             entry.sent.is_none() && matches!(self.find(watch, key, entry), Found::Unknown)
@@ -518,8 +524,8 @@ impl Session {
         !watch.entries.iter().any(is_open)
     }
 
-    /// Takes from the client what it has from an earlier stream and what is gone: but not while
-    /// those who provide it may not be back yet.
+    /// Removes resources that the client has from an earlier stream and that no longer exist,
+    /// unless their providers may still be re-registering.
     fn remove_unknown(&self, watch: &mut Watch, removed: &mut Vec<Rc<str>>) {
         if !watch.known.is_empty() && self.xds.is_early() {
             self.is_withholding.set(true);
@@ -528,7 +534,7 @@ impl Session {
         }
     }
 
-    /// A proxy whose cluster has changed waits for its endpoints, though they have not.
+    /// Resends a changed cluster's endpoints: a proxy waits for them even if they are unchanged.
     fn owe_endpoints(&mut self, name: &Rc<str>) {
         let watches = self.watches.iter_mut().filter(|watch| watch.kind == Kind::Endpoints);
         for watch in watches {

@@ -1,5 +1,5 @@
-//! Wakes a stream when something that it follows has changed. What has changed is noted, not
-//! queued: a stream that is slow finds the latest state.
+//! Wakes a stream when something that it watches has changed. Changes are coalesced, not queued, so
+//! a slow stream sees the latest state.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -14,7 +14,7 @@ pub struct Signal {
     waker: RefCell<Option<Waker>>,
 }
 
-/// What has changed since the last look.
+/// What has changed since the last poll.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Changes {
     pub services: BTreeSet<u64>,

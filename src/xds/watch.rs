@@ -1,4 +1,4 @@
-//! What a client follows of one type, and what it has.
+//! A client's subscription to one resource type, and the resources that it has received.
 
 use super::resource::{Resource, Version};
 use super::services::Service;
@@ -9,7 +9,7 @@ use std::rc::Rc;
 /// The protocol of a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Protocol {
-    /// xDS, state of the world: a response replaces all that a client has of some types.
+    /// xDS, state of the world: for some types, a response replaces all of the client's resources.
     Whole,
     /// xDS, delta.
     Delta,
@@ -17,8 +17,8 @@ pub enum Protocol {
     Mcp,
 }
 
-/// A type of resources. Responses are sent in this order: so a client has the endpoints of a
-/// cluster before a route leads there.
+/// A resource type. Responses are sent in this order, so that a client has the endpoints of a
+/// cluster before a route refers to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum Kind {
     Cluster,
@@ -26,7 +26,7 @@ pub enum Kind {
     Listener,
     Routes,
     ServiceEntry,
-    /// A type that we have no resources of.
+    /// A type that nacre does not serve.
     #[default]
     Other,
 }
@@ -41,7 +41,7 @@ impl Kind {
         Self::Other,
     ];
 
-    /// Of a type, or of a collection of the Mesh Configuration Protocol.
+    /// Parses a type URL, or a collection name of the Mesh Configuration Protocol.
     pub fn of(url: &str) -> Self {
         match url.strip_prefix("type.googleapis.com/").unwrap_or(url) {
             "envoy.config.cluster.v3.Cluster" => Self::Cluster,
@@ -49,7 +49,7 @@ impl Kind {
             "envoy.config.listener.v3.Listener" => Self::Listener,
             "envoy.config.route.v3.RouteConfiguration" => Self::Routes,
             "istio/networking/v1alpha3/serviceentries" => Self::ServiceEntry,
-            // Versions of Istio differ in that of the type.
+            // The API version in the type differs between Istio releases.
             url if url.starts_with("networking.istio.io/") && url.ends_with("/ServiceEntry") => {
                 Self::ServiceEntry
             }
@@ -57,17 +57,18 @@ impl Kind {
         }
     }
 
-    /// Whether a response of the state of the world has all resources. A missing one is gone.
+    /// Whether a state-of-the-world response must contain all resources, so that a missing one is
+    /// deleted.
     pub fn is_whole(self) -> bool {
         !matches!(self, Self::Endpoints | Self::Routes)
     }
 
-    /// Whether a client may ask for all there are.
+    /// Whether the type supports wildcard subscriptions.
     pub fn has_wildcard(self) -> bool {
         self.is_whole()
     }
 
-    /// The full name of the message inside a response.
+    /// The type URL of the resources in a response.
     pub fn message(self, url: &str, protocol: Protocol) -> String {
         let name = match (self, protocol) {
             (Self::ServiceEntry, Protocol::Delta) => SERVICE_ENTRY,
@@ -78,13 +79,13 @@ impl Kind {
     }
 }
 
-/// A resource that a client follows. There may be thousands for each client.
+/// A resource that a client subscribes to. There may be thousands for each client.
 pub struct Entry {
-    /// `None` if the name means no service.
+    /// `None` if the name does not refer to a service.
     pub service: Option<Rc<Service>>,
-    /// What the client has.
+    /// The resource that was last sent to the client.
     pub sent: Option<Rc<Resource>>,
-    /// It is there because the client asked for all.
+    /// It was added by a wildcard subscription.
     pub is_of_all: bool,
     /// To be sent even if the client has it, or to be reported as missing.
     pub is_owed: bool,
@@ -96,35 +97,35 @@ impl Entry {
     }
 }
 
-/// See the head of this file.
+/// A client's subscription to one resource type.
 #[derive(Default)]
 pub struct Watch {
-    /// The type as the client writes it.
+    /// The type URL as the client sent it.
     pub url: String,
     pub kind: Kind,
     pub is_wildcard: bool,
     /// A request has had names, or `*`. From then on, an empty list no longer means all.
     pub has_named: bool,
-    /// By the name that the client asked for, or by the key of a service if it asked for all. In
-    /// order, so that streams with the same resources send the same.
+    /// Keyed by the requested name, or by the service key for a wildcard. Sorted, so that streams
+    /// with the same resources send identical responses.
     pub entries: BTreeMap<Rc<str>, Entry>,
-    /// Further services of entries, where route rules lead.
+    /// The destination services of each entry's route rules.
     pub destinations: HashMap<Rc<str>, Vec<Rc<Service>>, ahash::RandomState>,
-    /// Of the names in the latest request.
+    /// The digest of the names in the latest request.
     pub names_digest: Option<u64>,
-    /// Entries to look at.
+    /// Entries to re-evaluate.
     pub due: BTreeSet<Rc<str>>,
-    /// The client waits for a response, even if there is nothing.
+    /// The client expects a response, even an empty one.
     pub is_owed: bool,
-    /// Names of resources that the client has, and that are followed no more.
+    /// Names of resources that the client has but that are no longer watched.
     pub lost: Vec<Rc<str>>,
-    /// What the client has from an earlier stream, by name.
+    /// The versions that the client has from an earlier stream, by name.
     pub known: HashMap<Rc<str>, Version, ahash::RandomState>,
-    /// The version of all that it has from an earlier stream.
+    /// The combined version that the client has from an earlier stream.
     pub known_sum: Option<Version>,
-    /// Of the latest response.
+    /// The nonce of the latest response.
     pub nonce: String,
-    /// Of all that the client has: the sum of their versions.
+    /// The sum of the versions of all resources that the client has.
     pub sum: Version,
 }
 
@@ -133,12 +134,12 @@ impl Watch {
         Self { kind: Kind::of(&url), url, ..Self::default() }
     }
 
-    /// Whether the client comes back with what an earlier stream gave it.
+    /// Whether the client reconnected with resources from an earlier stream.
     pub fn has_returned(&self) -> bool {
         self.known_sum.is_some() || !self.known.is_empty()
     }
 
-    /// Notes what the client has now of an entry. Returns what it had.
+    /// Records the resource that was sent for an entry. Returns the previous one.
     pub fn set_sent(&mut self, key: &str, sent: Option<Rc<Resource>>) -> Option<Rc<Resource>> {
         let entry = self.entries.get_mut(key)?;
         let number = |of: &Option<Rc<Resource>>| of.as_ref().map_or(0, |of| of.version.0);
@@ -158,7 +159,7 @@ impl Watch {
         Some(entry)
     }
 
-    /// Looks at everything again.
+    /// Marks all entries for re-evaluation.
     pub fn look_at_all(&mut self) {
         self.due.extend(self.entries.keys().cloned());
     }

@@ -19,10 +19,10 @@ use nacre_transport::grpc::Status;
 use std::collections::HashSet;
 use std::rc::Rc;
 
-/// Room for what a response has besides resources, unless some are gone.
+/// Capacity for the fields of a response other than its resources, unless it lists removed ones.
 const HEAD_BYTES: usize = 160;
 
-/// Asks for all resources of a type, besides others by name.
+/// The wildcard name: subscribes to all resources of a type, in addition to named ones.
 const ALL: &str = "*";
 
 type Outcome<T> = Result<T, Refusal>;
@@ -32,7 +32,7 @@ impl Session {
     pub fn asked(&mut self, message: &[u8]) -> Outcome<()> {
         match self.protocol {
             Protocol::Whole => {
-                // Only the first request of a stream says who asks.
+                // Only the first request of a stream identifies the client.
                 self.is_grpc |= is_of_grpc(message, 2);
                 let (others, names) = digest_names(message, self.hashes());
                 self.asked_whole(read(&others)?, names, message)
@@ -56,7 +56,7 @@ impl Session {
         }
     }
 
-    /// The place of a type among those that the client follows, and whether it is new there.
+    /// Returns the index of the watch for a type, and whether it was just created.
     fn watch(&mut self, mut url: String) -> Outcome<(usize, bool)> {
         if url.is_empty() {
             url = self.only.unwrap_or_default().to_owned();
@@ -76,7 +76,7 @@ impl Session {
         Ok((self.watches.len() - 1, true))
     }
 
-    /// The client could not use a response. It keeps what it had, and gets the next change.
+    /// Logs a NACK. The client keeps its previous resources and receives the next change.
     fn refused(&self, at: usize, error: Option<xds::Status>) {
         if let Some(error) = error {
             self.xds.metrics.inc(Counter::XdsRefused);
@@ -85,7 +85,8 @@ impl Session {
         }
     }
 
-    /// `request` is without its names: `digest` is theirs, and they are in `message`.
+    /// `request` has its resource names stripped: they are in `message`, and `digest` is their
+    /// digest.
     fn asked_whole(
         &mut self,
         request: DiscoveryRequest,
@@ -100,7 +101,8 @@ impl Session {
             let version = Some(request.version_info).filter(|version| !version.is_empty());
             watch.known_sum = version.map(|text| Version::parse(&text).unwrap_or_default());
         } else if !request.response_nonce.is_empty() && request.response_nonce != watch.nonce {
-            // Sent before the latest response had arrived. The client repeats it.
+            // Stale nonce: the request was sent before the latest response arrived. The client will
+            // resend it.
             return Ok(());
         }
         if watch.names_digest.replace(digest) == Some(digest) {
@@ -186,7 +188,7 @@ impl Session {
                     self.add_all(at)?;
                 }
             } else if let Some(entry) = watch.entries.get_mut(&*name) {
-                // It wants to have it again.
+                // The client subscribed again, so resend the resource.
                 entry.is_owed = true;
                 watch.due.insert(name.into());
             } else {
@@ -197,7 +199,7 @@ impl Session {
     }
 }
 
-/// Encodes a response. `body` has its resources; `removed` is only said in delta.
+/// Encodes a response. `body` has its resources; `removed` is sent only in the delta protocol.
 pub fn response(protocol: Protocol, watch: &Watch, body: Bytes, removed: &[Rc<str>]) -> Encoded {
     let (type_url, nonce, version) = (watch.url.clone(), watch.nonce.clone(), watch.sum.text());
     let mut bytes = Vec::with_capacity(HEAD_BYTES);
@@ -223,6 +225,6 @@ pub fn response(protocol: Protocol, watch: &Watch, body: Bytes, removed: &[Rc<st
         .encode(&mut bytes),
     };
     head.expect("a vector grows");
-    // Messages of one type, one behind the other, are one message with the fields of both.
+    // Concatenating protobuf messages of one type merges their fields.
     Encoded { head: bytes, shared: body }
 }
