@@ -1,5 +1,5 @@
-//! The real server is killed, or its disk is full or fails: every acknowledged write is there
-//! afterwards. See `crash/README.md`.
+//! Every acknowledged write survives when the real server is killed, or its disk fills up or fails.
+//! See `crash/README.md`.
 
 mod clock;
 mod configs;

@@ -1,5 +1,5 @@
-//! Nodes that keep configs, namespaces and users in a database, beside others that work on the same
-//! tables: a second node, and rows written as a Nacos server writes them.
+//! Nodes that store configs, namespaces and users in a database shared with other writers: a second
+//! node, and SQL statements that mimic a Nacos server.
 
 mod nacos;
 mod support;
@@ -14,7 +14,7 @@ fn with_tables(kind: Kind, test: impl FnOnce(&mut Engine)) {
     }
 }
 
-/// Each test once for each kind of database.
+/// Defines each test once per database kind.
 macro_rules! on_both {
     ($($name:ident)*) => {
         mod mariadb {
@@ -98,7 +98,7 @@ on_both! {
     no_author_hides_a_change_from_history
 }
 
-/// PostgreSQL's client library does this by itself.
+/// MySQL only: PostgreSQL's client library does this by itself.
 #[test]
 fn mysql_tries_every_address_of_the_host() {
     with_tables(Kind::MariaDb, every_address_of_the_host_is_tried);

@@ -1,4 +1,4 @@
-//! Moving from a running server to another one. See `moving/README.md`.
+//! Migration from a running server to another one. See `moving/README.md`.
 
 mod ai;
 mod baseline;

@@ -21,7 +21,7 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// Runs a command to its end and returns what it printed.
+/// Runs a command that must succeed, and returns its stdout.
 fn run(command: &mut Command) -> String {
     let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
     let Output { status, stdout, stderr } = output;
@@ -30,7 +30,7 @@ fn run(command: &mut Command) -> String {
     said
 }
 
-/// Whether this machine has the programs, and gives the right to make namespaces.
+/// Whether the programs are installed and this user may create namespaces.
 fn has(programs: &[&str]) -> bool {
     if !has_programs(programs) {
         return false;
@@ -56,7 +56,7 @@ fn package(script: &str, folder: &Directory) -> PathBuf {
     PathBuf::from(said.lines().last().expect("its path"))
 }
 
-/// The same package as an older version.
+/// Repacks the package with an older version number.
 fn older(package: &Path, folder: &Path) {
     let files = folder.join("files");
     run(Command::new("dpkg-deb").arg("-R").args([package, &files]));
@@ -113,7 +113,7 @@ fn the_image_runs_with_the_variables_of_nacos() {
     containers(Path::new("python3"), "containers.py", &[Path::new("image"), &image]);
 }
 
-/// The folder with helm and the validator.
+/// The directory with helm and the validator.
 fn tools() -> Option<PathBuf> {
     let output = Command::new(repository("tests/packages/prepare")).output().expect("it runs");
     let said = text(&output.stdout);

@@ -28,7 +28,8 @@ use nacre_testkit::prepared::{TOOL_SECONDS_MAX, is_here, run};
 use nacre_testkit::server::{Directory, Server};
 use serde_json::Value;
 
-/// Requests in one load run: it takes seconds even with a slow server, and every answer is checked.
+/// Requests in one load run: it takes seconds even with a slow server, and every response is
+/// checked.
 const REQUESTS: u64 = 5_000;
 /// The cases of h2spec 2.2.1 with `--strict`; without it one case less is run.
 const H2SPEC_CASES: u64 = 146;
@@ -106,7 +107,7 @@ fn grpcurl_speaks_tls_and_is_refused_without_a_certificate() {
     let asked = [&address, "grpc.health.v1.Health/Check"];
     let (content, said) = run("grpcurl", &[&known[..], &shown, &asked].concat());
     assert!(content && said.contains(r#""status": "SERVING""#), "{said}");
-    // It goes on trying until its time is over; the server's log says why.
+    // grpcurl retries until it times out; the server's log has the reason.
     for strange in [&known[..], &["-max-time", "5", "-plaintext"]] {
         let (content, said) = run("grpcurl", &[strange, &asked].concat());
         assert!(!content, "{said}");
@@ -115,7 +116,7 @@ fn grpcurl_speaks_tls_and_is_refused_without_a_certificate() {
     assert!(log.contains("port=grpc error=peer sent no certificates"), "{log}");
 }
 
-/// Asserts that every request was answered with 2xx, by the last lines of `h2load`.
+/// Asserts from the summary of `h2load` that every request got a 2xx response.
 fn h2load_succeeds(arguments: &[&str]) {
     let (content, said) = run("h2load", arguments);
     let all = format!("{REQUESTS} succeeded, 0 failed, 0 errored, 0 timeout");
@@ -170,7 +171,7 @@ fn grpcurl_calls_with_the_schema() {
     assert!(said.contains(r#"\"resultCode\":200"#), "{said}");
     assert!(said.contains("connectionId"), "{said}");
 
-    // For an unknown type the call succeeds, and the refusal is inside the envelope.
+    // For an unknown type the call succeeds, and the error is inside the envelope.
     let unknown = r#"metadata { type: "NoSuchRequest" } body { value: "{}" }"#;
     let (content, said) = grpcurl(&server, "Request/request", unknown);
     assert!(content, "{said}");
@@ -178,7 +179,7 @@ fn grpcurl_calls_with_the_schema() {
     assert!(said.contains(r#"\"errorCode\":302"#), "{said}");
 }
 
-/// Without a schema: reflection tells it.
+/// No schema file is given: grpcurl gets it by reflection.
 #[test]
 fn grpcurl_finds_the_services_by_reflection() {
     if !is_here("grpcurl") {

@@ -10,13 +10,13 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-/// The nice value of threads that do background work beside the cores.
+/// The nice value of background threads.
 const BESIDE_NICE: &str = "10";
 
 /// Exports after which a thread with that nice value must have been seen.
 const EXPORTS: usize = 100;
 
-/// System calls that container engines refuse by default and `seccomp/nacre.json` allows.
+/// System calls that container engines block by default and `seccomp/nacre.json` allows.
 const CALLS_OF_IO_URING: [&str; 3] = ["io_uring_enter", "io_uring_register", "io_uring_setup"];
 
 /// The exit code when the host lacks something that the server needs.
@@ -43,7 +43,7 @@ struct Confined {
     child: Child,
     host: String,
     data: PathBuf,
-    /// Its log up to the line that says that it serves.
+    /// Its log up to the "nacre serves" line.
     log: String,
 }
 
@@ -69,7 +69,7 @@ impl Confined {
         Self { child, host, data, log: lines }
     }
 
-    /// Exports configs: a thread beside the core packs them.
+    /// Exports configs, which a background thread packs.
     fn export(&self) {
         let address = SocketAddr::new(self.host.parse().expect("an IP address"), 8848);
         send_ok(address, "GET", "/nacos/v3/admin/cs/config/export");
