@@ -71,7 +71,7 @@ fn a_candidate_is_outside_the_directory_and_has_its_neighbours() {
     assert_eq!(fs::metadata(directory).unwrap().mode() & 0o777, 0o700);
     agent.kill();
 
-    // What a killed agent of the last release leaves.
+    // Files that a killed agent of the previous release leaves behind.
     home.write(".nacre-new-0123abcd.a.yaml", "new");
     home.write(".nacre-reload.a.yaml", "");
     publish(&server, "a", "old");
