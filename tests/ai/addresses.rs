@@ -1,4 +1,4 @@
-//! The fixed addresses of MCP servers, among instances and references that others have made.
+//! Fixed addresses of MCP servers, alongside instances and references that others created.
 
 use crate::ai::mcp::{column, config, direct, instances, put_direct, server};
 use crate::ai::support::*;
@@ -69,7 +69,7 @@ fn an_ephemeral_service_gets_a_fixed_address_once_it_is_empty() {
 #[test]
 fn an_address_that_cannot_be_registered_blocks_no_other_version() {
     let (http, name) = (shared().admin(0), "fixed-blocked");
-    // The state of a submit that an ephemeral registration overtook after its check.
+    // Simulates an ephemeral registration that arrives after a submit has passed its check.
     let id = try_release(&http, name, "1", &direct(81), true).data();
     instance(&http, "POST", "fixed-blocked::1", "80", "true");
     let mut record = config(&http, "nacre-ai-record", "mcp.fixed-blocked.json").unwrap();

@@ -6,7 +6,7 @@ use serde_json::Value;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::thread;
 
-/// Sends a request until it has an outcome, as a client does after 503 or a lost connection.
+/// Retries a request after a 503 or a lost connection, as a client does, and returns its status.
 fn settle(http: &Http, method: &str, operation: &str, fields: Fields<'_>) -> u16 {
     let (path, mut status) = (format!("/v3/admin/ai/prompt{operation}"), 503);
     until("the request has an outcome", || {

@@ -93,7 +93,7 @@ fn a_private_resource_belongs_to_its_owner_and_not_to_the_name() {
     let other = node.user(0, "isolated-other", &all);
     let prompt = Prompt(&owner, name);
     prompt.release("1", "isolated-secret").data();
-    // How often each way of reading finds the resource.
+    // Whether each read API finds the resource.
     let found = |http: &Http| {
         let group = prompt.group("1");
         let query = json!({"group": group, "dataId": "content.json"});

@@ -1,4 +1,4 @@
-//! Archives as people make them, damaged ones, and the limits of uploads.
+//! Real-world archives, corrupt archives and upload limits.
 
 use super::{ADMIN, CLIENT, markdown, pack, path, unpack, upload};
 use crate::ai::support::*;
