@@ -58,7 +58,7 @@ fn an_older_commit_is_a_conflict_and_a_revert_is_not() {
         assert_contains(&message, "G/a: this source has applied a newer commit");
         assert_contains(&message, "G/b: this source has applied a newer commit");
         assert_contains(&pipeline(0, "reverted", "").stdout, "1 updated, 1 deleted");
-        // It changes nothing, and must not make the second commit the newer one.
+        // This apply changes nothing, and must not make the second commit count as newer.
         pipeline(0, "first", "");
         pipeline(5, "second", " --dry-run");
         assert_contains(&pipeline(0, "second", " --force").stdout, "1 created, 1 updated");

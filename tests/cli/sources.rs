@@ -84,7 +84,7 @@ fn only_the_first_pull_records_baselines_on_the_server() {
     cli.ok("config apply d --prune --force");
     assert_eq!(names(&cli), json!(["a", "foreign"]));
 
-    // Nor does a pull of another group, or one into a directory that does not exist.
+    // Pulling another group, or into a missing directory, records no baseline either.
     cli.put("x -g H", "1");
     cli.ok("config pull d -g H");
     checkout(&cli, "d", &[]);
@@ -163,7 +163,7 @@ fn prune_deletes_only_the_configs_of_its_source() {
         "keep G/shared (belongs to",
     );
     clone("job", "https://ci:secret@host/one", &[("a", "2"), ("shared", "1")]);
-    // As an earlier release has pulled it.
+    // Simulates a file that an earlier release pulled.
     cli.write("job/configs/nacre-ai-record/mcp.orders.json", "{}");
     cli.exits(1, "config diff job/configs --prune");
     assert_contains(&cli.ok("config apply job/configs --prune --force"), "1 updated, 1 deleted");
