@@ -84,8 +84,8 @@ fn a_redirected_provider_that_does_not_return_expires() {
     wait_listed(&bed, &ALL, "orders", 0);
 }
 
-/// The side with a quorum is the clock of this test: when it has dropped the partitioned node's
-/// instance, the retention time has passed on both sides.
+/// Uses the quorum side as a timer: once it has dropped the partitioned node's instance, the
+/// retention time has passed on both sides.
 #[test]
 fn a_partitioned_node_empties_no_list_and_the_quorum_expires_its_instances() {
     let (bed, _) = Testbed::running(&["nacre.naming.unreachable-retention-ms=1000"]);

@@ -6,7 +6,7 @@ use nacre_testkit::wait::until;
 
 const CLIENTS: usize = 60;
 
-/// Clients of each node, sorted, as a node tells them.
+/// The sorted client counts of all nodes, as one node reports them.
 fn clients(nodes: &Nodes) -> Vec<u64> {
     let path = "/nacos/v3/admin/core/loader/cluster";
     let json = get_json(&nodes.nodes[2], path);
@@ -16,7 +16,7 @@ fn clients(nodes: &Nodes) -> Vec<u64> {
     counts
 }
 
-/// A node with many more clients than the others tells some of them to go to the emptiest one.
+/// A node with many more clients than the others redirects some to the least loaded node.
 #[test]
 fn an_overfull_node_sends_clients_to_the_emptiest_one() {
     let nodes = Nodes::start(3);

@@ -1,5 +1,5 @@
-//! Clients that work while nodes fail: writers that replace one value, providers and watchers. No
-//! acknowledged write may be lost, and no watcher be told an empty list.
+//! Clients that run while nodes fail: compare-and-swap writers, providers and watchers. No
+//! acknowledged write may be lost, and no watcher may receive an empty list.
 
 use crate::cluster::swaps::{Outcome, Swap, judge};
 use nacre_client::{Client, Profile, ServiceName, instance};
@@ -16,7 +16,7 @@ use std::time::Duration;
 const PROVIDERS: usize = 3;
 const WRITERS: u64 = 3;
 const WATCHERS: u64 = 4;
-/// Pace of the clients.
+/// The delay between a client's requests.
 const PAUSE: Duration = Duration::from_millis(10);
 
 const TARGET: &str = "/nacos/v1/cs/configs?dataId=swapped&group=g";
@@ -34,7 +34,7 @@ impl Place {
     }
 }
 
-/// What all clients know.
+/// State shared by all clients.
 struct Work {
     nodes: Vec<Place>,
     is_over: AtomicBool,
@@ -53,7 +53,7 @@ impl Work {
         !self.is_over.load(Ordering::Relaxed)
     }
 
-    /// A new connection to one of the nodes.
+    /// Connects to a random node.
     fn connect(&self, random: &mut Random) -> Option<Client> {
         Client::connect(self.any(random).grpc, Profile::default()).ok()
     }
@@ -73,20 +73,20 @@ impl Clients {
         Self { providers: providers.collect(), writers: Vec::new(), watchers: Vec::new(), work }
     }
 
-    /// Starts the others, when each node shows all instances.
+    /// Starts the writers and watchers. Call it once every node lists all instances.
     pub fn begin(&mut self) {
         self.writers = (0..WRITERS).map(|of| run(&self.work, move |w| write(w, of))).collect();
         self.watchers = (0..WATCHERS).map(|of| run(&self.work, move |w| watch(w, of))).collect();
     }
 
-    /// Fails if a watcher has ended: it panics when it is told an empty list.
+    /// Fails if a watcher has exited, which it does by panicking on an empty list.
     pub fn are_content(&self) {
         let failed = self.watchers.iter().any(JoinHandle::is_finished);
         assert!(!failed, "a watcher has ended: see its panic");
     }
 
-    /// Ends all, and checks that the acknowledged writes are one chain that ends with what all
-    /// nodes have.
+    /// Stops all clients, and checks that the acknowledged writes form one chain that ends with the
+    /// value on all nodes.
     pub fn finish(self) {
         self.work.is_over.store(true, Ordering::Relaxed);
         let told: u64 = self.watchers.into_iter().map(|of| of.join().expect("full lists")).sum();
@@ -105,7 +105,7 @@ impl Clients {
     }
 }
 
-/// Whether a node takes writes and shows all instances.
+/// Whether a node accepts writes and lists all instances.
 pub fn is_whole(node: Place, round: u64) -> bool {
     let list = "/nacos/v1/ns/instance/list?serviceName=kept&healthyOnly=true";
     let list = get_text(node.http, list).unwrap_or_default();
@@ -124,7 +124,7 @@ fn service() -> ServiceName {
     ServiceName::public("kept")
 }
 
-/// Replaces a shared value again and again, each time through another node.
+/// Repeatedly replaces a shared value by compare-and-swap, each time through a random node.
 fn write(work: &Work, writer: u64) -> Vec<Swap> {
     let mut random = Random::new(writer);
     let mut swaps = Vec::new();
@@ -151,7 +151,7 @@ fn read(node: SocketAddr) -> Option<(String, String)> {
     Some((response.ok_text()?, md5))
 }
 
-/// Keeps an instance registered, on another node whenever its connection ends.
+/// Keeps an instance registered, reconnecting to a random node when the connection closes.
 fn provide(work: &Work, number: usize) {
     let mut random = Random::new(number as u64);
     let own = instance(&format!("10.0.0.{number}"), 80, &[]);
@@ -167,7 +167,7 @@ fn provide(work: &Work, number: usize) {
     }
 }
 
-/// Subscribes, on another node whenever its connection ends. Returns how many lists it was told.
+/// Subscribes, reconnecting when the connection closes. Returns the number of lists received.
 fn watch(work: &Work, watcher: u64) -> u64 {
     let mut random = Random::new(watcher);
     let mut told = 0;

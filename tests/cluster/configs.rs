@@ -1,4 +1,4 @@
-//! Configs: what was acknowledged is on every node, and stays.
+//! Acknowledged config writes are durable and reach every node.
 
 use nacre_testkit::http;
 use nacre_testkit::nodes::Nodes;
@@ -6,14 +6,14 @@ use nacre_testkit::server::Server;
 use nacre_testkit::wait::until;
 use std::fs;
 
-/// Each node is killed in turn, the leader among them. The others go on, and it catches up.
+/// Kills each node in turn, including the leader. The others keep serving, and it catches up.
 #[test]
 fn acknowledged_writes_are_on_every_node_whoever_dies() {
     let mut nodes = Nodes::start(3);
     for writer in 0..3 {
         let data_id = format!("from-{writer}");
         assert!(nodes.publish(writer, &data_id, "first"));
-        // Whoever was answered can read it there at once.
+        // An acknowledged write is immediately readable on the node that acknowledged it.
         assert_eq!(nodes.content(writer, &data_id).as_deref(), Some("first"));
         for node in 0..3 {
             until("each node has it", || nodes.content(node, &data_id).is_some());
@@ -43,7 +43,7 @@ fn a_minority_refuses_writes_and_serves_reads() {
     until("two of three are one", || nodes.publish(0, "kept", "after"));
 }
 
-/// Its vote is lost with its disk, so it must not come back as the member it was.
+/// The node's vote is lost with its disk, so it must rejoin as a new member.
 #[test]
 fn a_node_whose_disk_is_lost_joins_again() {
     let mut nodes = Nodes::start(3);
@@ -56,7 +56,7 @@ fn a_node_whose_disk_is_lost_joins_again() {
     until("it votes", || nodes.publish(2, "kept", "after"));
 }
 
-/// The first two found the group; the third one joins it.
+/// The first two nodes bootstrap the group; the third joins it.
 #[test]
 fn nodes_that_start_late_join_the_same_group() {
     let mut nodes = Nodes::begin(3);
@@ -68,7 +68,7 @@ fn nodes_that_start_late_join_the_same_group() {
     until("it has what was written before", || nodes.content(2, "early").is_some());
 }
 
-/// Nobody knows when the others come.
+/// The other nodes may never start.
 #[test]
 fn a_node_that_waits_for_a_majority_can_be_stopped() {
     let mut nodes = Nodes::begin(3);

@@ -1,4 +1,4 @@
-//! The console shows the whole cluster from whichever node is asked.
+//! The console shows the whole cluster on any node.
 
 use nacre_client::{Client, Profile, ServiceName, instance};
 use nacre_testkit::http::{get_json, send};
@@ -69,7 +69,7 @@ fn a_full_or_failed_disk_is_a_cause_of_rejected_writes() {
     }
 }
 
-/// The lists of Nacos' console, too. With `aggregation=false` they are of one node.
+/// Covers the lists of Nacos' console. With `aggregation=false` they cover only one node.
 #[test]
 fn subscribers_and_listeners_are_those_of_all_nodes() {
     let nodes = Nodes::start(2);
@@ -110,7 +110,8 @@ fn subscribers_and_listeners_are_those_of_all_nodes() {
     drop(listeners);
 }
 
-/// Each node keeps its own rule files; one that was away is named, and differs until it is told.
+/// Each node has its own rule files. A node that was down is reported, and keeps its old rule until
+/// the next update.
 #[test]
 fn a_rule_reaches_every_node_that_answers() {
     let mut nodes = Nodes::start_with(3, &["nacos.plugin.control.manager.type=nacos"]);

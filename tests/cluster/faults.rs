@@ -1,5 +1,5 @@
-//! Faults in a row while clients write, provide and watch: no acknowledged write is lost, no
-//! watcher is told an empty list, and after each fault every node shows everything.
+//! Injects consecutive faults while clients write, register and watch. No acknowledged write is
+//! lost, no watcher receives an empty list, and all nodes converge after each fault.
 
 use crate::cluster::clients::{Clients, Place, is_whole};
 use nacre_testkit::nodes::Nodes;
@@ -11,9 +11,9 @@ use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// Faults without `NACRE_FAULTS`.
+/// The number of faults if `NACRE_FAULTS` is unset.
 const FAULTS: u64 = 6;
-/// How long a node is down or stands still, at most.
+/// The longest time that a node is down or frozen.
 const DOWN_MS_MAX: u64 = 2_000;
 
 fn signal(node: &Server, name: &str) {
@@ -28,10 +28,10 @@ fn kill(node: &mut Server, length: Duration) -> &'static str {
     "a node is killed"
 }
 
-/// Lets one fault happen, and ends it. Returns its name.
+/// Injects one random fault and recovers from it. Returns its name.
 fn fail(nodes: &mut Nodes, random: &mut Random) -> &'static str {
     let victim = random.below(nodes.nodes.len() as u64) as usize;
-    // The length of the fault, not a wait for something.
+    // The duration of the fault, not a wait for a condition.
     let length = Duration::from_millis(random.below(DOWN_MS_MAX));
     let node = &mut nodes.nodes[victim];
     match random.below(6) {
@@ -69,7 +69,7 @@ fn from_environment(name: &str) -> Option<u64> {
 
 #[test]
 fn whatever_fails_nothing_is_lost_and_no_list_is_emptied() {
-    // With this, the nodes are killed in turn, and nothing else happens.
+    // With `NACRE_KILLS`, the only fault is killing the nodes in turn.
     let kills = from_environment("NACRE_KILLS");
     let faults = kills.or_else(|| from_environment("NACRE_FAULTS")).unwrap_or(FAULTS);
     let drawn = || SystemTime::now().duration_since(UNIX_EPOCH).map_or(7, |now| now.as_nanos());

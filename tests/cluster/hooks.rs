@@ -1,11 +1,11 @@
-//! The webhook: each change is told by the node that took it, and by no other.
+//! The webhook is notified of each change only by the node that accepted the write.
 
 use nacre_testkit::http::metric;
 use nacre_testkit::http::mock::StatusServer;
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::wait::until;
 
-/// Writes to each node.
+/// The number of writes per node.
 const WRITES: usize = 10;
 
 #[test]

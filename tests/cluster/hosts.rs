@@ -1,5 +1,5 @@
-//! Hosts for nodes: network namespaces of this test's own, joined by a bridge. Links between two of
-//! them can be cut, in one direction or both, while the test reaches all of them.
+//! One private network namespace per node, joined by a bridge. The link between two hosts can be
+//! cut in one or both directions, while the test still reaches all of them.
 
 use nacre_testkit::server::{Directory, binary, try_lock};
 use nacre_testkit::skip::{has_programs, skipped};
@@ -13,7 +13,7 @@ const PORT: u16 = 8_848;
 
 /// Hosts with a node each; removed when dropped.
 pub struct Hosts {
-    /// Part of all names and addresses, so that tests do not meet.
+    /// Part of all names and addresses, so that concurrent tests do not collide.
     number: u8,
     /// Reserves `number` until the links are removed.
     _lock: UnixListener,
@@ -23,7 +23,7 @@ pub struct Hosts {
 }
 
 impl Hosts {
-    /// `None` if this user may not make them: the test is then skipped with a message.
+    /// Returns `None`, and reports the test as skipped, if this user cannot create namespaces.
     pub fn make(count: u8) -> Option<Self> {
         if !has_programs(&["ip"]) {
             return None;
@@ -98,7 +98,7 @@ impl Hosts {
         }
     }
 
-    /// From now on nothing that one host sends reaches the other one.
+    /// Drops all traffic from one host to the other.
     pub fn cut(&self, from: u8, to: u8) {
         must(&format!("-n {} route add blackhole {}/32", self.name(from), self.address(to)));
     }

@@ -1,4 +1,4 @@
-//! Instances of clients: every node shows those of all nodes.
+//! Every node lists the instances that clients registered on any node.
 
 use nacre_client::{ServiceName, addresses, instance};
 use nacre_testkit::nodes::{Nodes, WAIT};
@@ -30,8 +30,7 @@ fn a_client_of_one_node_is_seen_on_all_and_leaves_all() {
     sees(&[]);
 }
 
-/// The clients of a node that was killed register again elsewhere. Until then nobody is told that
-/// they are gone.
+/// The clients of a killed node register again elsewhere. Until then their instances stay listed.
 #[test]
 fn the_end_and_the_start_of_a_node_empty_no_list() {
     let mut nodes = Nodes::start(3);
@@ -46,7 +45,7 @@ fn the_end_and_the_start_of_a_node_empty_no_list() {
     let again = nodes.client(2);
     again.register(&orders(), &instance("10.0.0.1", 80, &[])).expect("register elsewhere");
     nodes.nodes[0].start_again();
-    // A node serves only when it knows what the others know.
+    // A node serves only after it has synchronized with the others.
     let newcomer = nodes.client(0);
     let first = newcomer.subscribe(&orders(), "").expect("subscribe");
     assert_eq!(addresses(&first), ["10.0.0.1:80"]);

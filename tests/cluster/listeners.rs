@@ -1,4 +1,4 @@
-//! A node without a quorum does not tell listeners to replace content that it has never seen.
+//! A node without a quorum does not notify listeners whose cached content it has never seen.
 
 use nacre_client::http2::frame::{flag, kind};
 use nacre_client::raw::{RawPeer, header_block};

@@ -176,7 +176,7 @@ fn locks_survive_clock_jumps_restarts_and_elections_and_need_a_quorum() {
     bed.nodes.iter().for_each(|node| node.clock.shift(3_600));
     throughout(Duration::from_secs(1), || are_held(second));
 
-    // The clients close their connections when they are told to move, as the Java client does.
+    // The clients close their connections when redirected, as the Java client does.
     bed[first].signal(Signal::TERM);
     for Nacos { client, .. } in [owned, legacy] {
         let _ = client.wait_push(WAIT, "a redirect", |push| push.kind == "ConnectResetRequest");
@@ -249,7 +249,7 @@ fn a_renewal_outlasts_a_hung_and_a_killed_leader() {
         // Detaches the lock from the connection, whose end would release it.
         assert_eq!(nodes[typed].renew("job", "a", token), Ok(token));
         if signal == Signal::STOP {
-            // The former leader still takes itself for the leader when it resumes.
+            // The former leader still believes that it is the leader when it resumes.
             bed[leader].signal(Signal::CONT);
             assert_eq!(nodes[leader].try_renew("job", "a", token), Ok(token));
             bed.wait_healthy(&[0, 1, 2]);

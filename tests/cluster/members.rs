@@ -1,4 +1,4 @@
-//! Who belongs to the cluster: nodes are added and removed while it runs.
+//! Membership changes: nodes are added to and removed from a running cluster.
 
 use nacre_testkit::http::get_json;
 use nacre_testkit::http::mock::MockRequest;

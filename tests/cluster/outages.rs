@@ -1,5 +1,5 @@
-//! Outages that users of other registries have reported, as runs that tell what they see. Each can
-//! be watched alone:
+//! Reproduces outages that users of other registries have reported. Each test prints what it
+//! observes, and can be run alone:
 //!
 //!     tests/run --test faults cluster::outages::a_restart -- --nocapture
 //!
@@ -18,17 +18,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-/// Distance from the HTTP port to the port for other nodes.
+/// The offset of the peer port from the HTTP port.
 const PORT_OFFSET: u16 = 1_001;
 
-/// How long the port for other nodes may keep a stranger.
+/// How long the peer port may keep a connection from a non-member open.
 const SENT_AWAY: Duration = Duration::from_secs(20);
 
 fn places(nodes: &Nodes) -> Vec<Place> {
     nodes.nodes.iter().map(Place::of).collect()
 }
 
-/// After the restart of one node its clients were told empty lists.
+/// Reported outage: after one node restarted, its clients received empty lists.
 #[test]
 fn a_restart_pushes_no_empty_list() {
     let mut nodes = Nodes::start(3);
@@ -44,7 +44,7 @@ fn a_restart_pushes_no_empty_list() {
         until("all nodes are whole", || all_whole(round));
         clients.are_content();
     }
-    // It panics if one of the lists that it counts was empty.
+    // Panics if any watcher received an empty list.
     clients.finish();
 }
 
@@ -63,7 +63,7 @@ const PATHS: [(&str, &str); 3] = [
     ("POST", "/nacos/v1/core/ops/raft?command=removePeers&value=127.0.0.1"),
 ];
 
-/// A request of a scanner got into the Raft log, and no node could start any more.
+/// Reported outage: a scanner's request entered the Raft log, and no node could start again.
 #[test]
 fn a_scan_leaves_the_log_as_it_is() {
     let mut nodes = Nodes::start(3);
@@ -73,7 +73,7 @@ fn a_scan_leaves_the_log_as_it_is() {
             let response = send(node, method, path);
             let (status, body) = (response.status, response.text());
             println!("{method} {path}: {status} {body}");
-            // Some old paths answer every error with 200.
+            // Some legacy paths return status 200 for every error.
             assert!(status != 200 || body.contains("\"code\":500"), "{response:?}");
         }
         for said in SCANS {
@@ -82,7 +82,7 @@ fn a_scan_leaves_the_log_as_it_is() {
             stream.set_read_timeout(Some(SENT_AWAY)).expect("set a timeout");
             stream.write_all(said).expect("write");
             stream.shutdown(std::net::Shutdown::Write).expect("say no more");
-            // A reset ends it as well.
+            // A reset also counts as closed.
             let _ = stream.read_to_end(&mut Vec::new());
         }
         until("they are counted", || {
@@ -100,10 +100,10 @@ fn a_scan_leaves_the_log_as_it_is() {
     assert_eq!(nodes.content(2, "before").as_deref(), Some("the-scan"));
 }
 
-/// The pause of a program that writes the file of members again and again.
+/// The delay between rewrites of the member file.
 const BETWEEN_EDITS: Duration = Duration::from_millis(1);
 
-/// Ends the writers, also when the test fails.
+/// Stops the writers on drop, even if the test fails.
 struct End<'a>(&'a AtomicBool);
 
 impl Drop for End<'_> {
@@ -112,7 +112,7 @@ impl Drop for End<'_> {
     }
 }
 
-/// Two programs wrote the file of members at the same time, and members were removed.
+/// Reported outage: two programs wrote the member file concurrently, and members were removed.
 #[test]
 fn edits_of_the_member_file_change_no_member() {
     let mut nodes = Nodes::start(3);

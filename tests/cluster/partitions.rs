@@ -1,5 +1,5 @@
-//! Links between nodes are cut while clients work. A majority goes on, a minority says that it
-//! cannot write, and when the links are back every node shows everything.
+//! Cuts links between nodes while clients run. The majority keeps accepting writes, the minority
+//! rejects them, and all nodes converge when the links are restored.
 
 use crate::cluster::clients::{Clients, Place, is_whole, publishes};
 use crate::cluster::hosts::Hosts;
@@ -10,21 +10,22 @@ use std::time::{Duration, Instant};
 
 const NODES: u8 = 3;
 
-/// How often every host is cut off in every way, which takes a minute each time. Without it, each
-/// is cut off once.
+/// How many times each host is partitioned in every direction; each round takes a minute. If unset,
+/// each host is partitioned once.
 const ALL: &str = "NACRE_ALL_PARTITIONS";
 
-/// Longer than an election, shorter than the time for which lost clients are shown.
+/// Longer than an election, shorter than the retention of an unreachable node's instances.
 const CUT_FOR: Duration = Duration::from_secs(5);
 
-/// How long a write that cannot succeed may take, even behind others that a cut has caught.
+/// The time limit for rejecting a write, even if it is queued behind others that the partition
+/// blocks.
 const REFUSED_WITHIN: Duration = Duration::from_secs(20);
 
-/// Short cuts in a row.
+/// The number of consecutive short partitions.
 const FLAPS: u32 = 6;
 const FLAP: Duration = Duration::from_millis(300);
 
-/// Which way is cut between a host and all others.
+/// The direction in which traffic between a host and all others is cut.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Way {
     Both,

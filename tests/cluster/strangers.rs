@@ -1,11 +1,11 @@
-//! The port for other nodes: who does not know the secret changes nothing.
+//! The peer port: a client without the cluster secret cannot change anything.
 
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::wait::{WAIT, until};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-/// Distance from the HTTP port.
+/// The offset of the peer port from the HTTP port.
 const PORT_OFFSET: u16 = 1_001;
 
 #[test]
@@ -26,7 +26,7 @@ fn who_speaks_no_tls_or_says_nothing_is_sent_away() {
     until("it takes writes", || nodes.publish(0, "still", "here"));
 }
 
-/// At each step every node accepts what the others show.
+/// At each step, every node accepts the secret that the others present.
 #[test]
 fn the_secret_is_changed_while_the_nodes_run() {
     let mut nodes = Nodes::start(2);

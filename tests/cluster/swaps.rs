@@ -1,4 +1,4 @@
-//! Judges conditional writes: each replaces exactly the value that its writer had read, so the
+//! Checks compare-and-swap writes: each replaces exactly the value that its writer read, so the
 //! values of one config form a chain.
 
 use std::collections::{HashMap, HashSet};
@@ -8,11 +8,11 @@ pub enum Outcome {
     Done,
     /// Another write came first.
     Lost,
-    /// No answer, or one that leaves it open.
+    /// No response, or one that leaves the outcome unknown.
     Unknown,
 }
 
-/// One attempt to replace a value by a new one, which nobody else writes.
+/// One attempt to replace a value with a new, unique one.
 #[derive(Debug)]
 pub struct Swap {
     pub replaced: String,
@@ -20,8 +20,8 @@ pub struct Swap {
     pub outcome: Outcome,
 }
 
-/// Follows the chain back from the last value to the first one. Returns what is wrong: an
-/// acknowledged write that is not in it, or one in it that was refused.
+/// Follows the chain from the last value back to the first. Fails if an acknowledged write is
+/// missing from it, or a rejected write is in it.
 pub fn judge(first: &str, last: &str, swaps: &[Swap]) -> Result<(), String> {
     let by_written: HashMap<&str, &Swap> =
         swaps.iter().map(|swap| (swap.written.as_str(), swap)).collect();

@@ -1,5 +1,5 @@
-//! Nodes of an older version are replaced by this one, one after the other, while clients write,
-//! provide and watch. `tests/cluster/build_release` builds the older one.
+//! A rolling upgrade from an older version while clients write, register and watch.
+//! `tests/cluster/build_release` builds the older binary.
 
 use crate::cluster::clients::{Clients, Place, is_whole};
 use crate::cluster::locks::assert_rejected_by_version;

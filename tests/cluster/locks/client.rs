@@ -14,7 +14,7 @@ use std::net::SocketAddr;
 /// Longer than any test.
 pub const LONG_MS: u32 = 1_800_000;
 
-/// A client of the typed API. It uses reentrant locks, like [`Nacos`].
+/// A client of the typed API. It uses reentrant locks, like [`NacosClient`].
 #[derive(Clone)]
 pub struct Typed {
     pub address: SocketAddr,
@@ -151,7 +151,7 @@ impl Nacos {
         response.json().expect("JSON")
     }
 
-    /// The hold count, or `None` if the operation is refused.
+    /// The hold count, or `None` if the operation is rejected.
     pub fn count(&self, operation: &str, name: &str) -> Option<u64> {
         let mut response = Value::Null;
         until("a leader", || {
