@@ -1,5 +1,5 @@
-//! A machine whose clock is wrong: revisions never go back, and times and tokens follow the clock
-//! once it is right.
+//! A wrong system clock: revisions never decrease, and timestamps and tokens follow the clock once
+//! it is corrected.
 
 use crate::crash::configs::{Outcome, connect, publish_sized, until};
 use crate::crash::shim;

@@ -17,7 +17,7 @@ const GROUP: &str = "CRASH";
 pub const HEAVY: &str = "new";
 const TYPES: [&str; 4] = ["text", "yaml", "properties", "xml"];
 
-/// Messages of the server that say for certain that nothing was written.
+/// Error messages that guarantee that nothing was written.
 pub const FULL: &str = "The server's disk is full, nothing can be written.";
 pub const FAILED: &str = "The server's disk failed, nothing can be written.";
 pub const STOPPING: &str = "The server is stopping, please try another server.";
@@ -33,11 +33,11 @@ pub enum Outcome {
     Lost,
     /// Nothing was written, for the reason given.
     Refused(String),
-    /// No answer, or the answer that the result is unknown.
+    /// No response, or a response that the outcome is unknown.
     Unknown(String),
 }
 
-/// One config as a query shows it.
+/// A config as returned by a query.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Found {
     pub number: u64,
@@ -83,7 +83,7 @@ pub fn publish(client: &Client, key: &str, number: u64, condition: Option<&str>)
     publish_content(client, key, number, &content(key, number), condition)
 }
 
-/// The same with content of `bytes` bytes.
+/// Publishes value `number` of a key unconditionally, with `bytes` bytes of content.
 pub fn publish_sized(client: &Client, key: &str, number: u64, bytes: usize) -> Outcome {
     publish_content(client, key, number, &sized(key, number, bytes), None)
 }
@@ -128,7 +128,7 @@ fn outcome(client: &Client, kind: &str, body: &Value) -> Outcome {
     }
 }
 
-/// The current value of a key. `Err` without an answer.
+/// The current value of a key, or `Err` if there is no response.
 ///
 /// # Panics
 /// If the parts of the answer come from different writes.
@@ -142,7 +142,7 @@ pub fn query(client: &Client, key: &str) -> Result<Option<Found>, ClientError> {
     Ok(Some(whole(key, &answer).unwrap_or_else(|| panic!("{key} is half visible: {answer}"))))
 }
 
-/// The write that all parts of an answer come from.
+/// The write that all parts of a response come from, or `None` if they are inconsistent.
 fn whole(key: &str, answer: &Value) -> Option<Found> {
     let found = answer["content"].as_str()?;
     let number = found.lines().next()?.strip_prefix(key)?.strip_prefix('#')?.parse().ok()?;

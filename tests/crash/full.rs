@@ -1,5 +1,5 @@
-//! A full disk: writes are refused with a message, everything else works, and writes work again
-//! once there is space.
+//! On a full disk, writes are rejected with a message and everything else works. Writes resume once
+//! there is space.
 
 use crate::crash::configs::{FULL, Outcome, connect, metric, until};
 use crate::crash::mount::Mount;
@@ -64,7 +64,7 @@ fn below_the_reserve_writes_are_refused_until_there_is_space() {
     drop(server);
 }
 
-/// The server cannot write anything when it is killed and started, so a start must not need to.
+/// The disk stays full across the restart, so startup must not need to write.
 #[test]
 fn killed_on_a_full_disk_it_starts_again_and_reads() {
     let Some(mount) = crowded() else { return };
@@ -83,7 +83,7 @@ fn killed_on_a_full_disk_it_starts_again_and_reads() {
     all_but_writes_go_on(&server, &published);
 }
 
-/// The failed append leaves a partial chunk, behind which nothing could be read.
+/// The failed append leaves a partial chunk, which would make later chunks unreadable.
 #[test]
 fn instances_that_changed_on_a_full_disk_are_saved_when_there_is_space() {
     const SNAPSHOTS: &str = "nacre_instances_file_snapshots_total";

@@ -9,13 +9,13 @@ use std::collections::HashMap;
 /// Nanoseconds since the start of the test.
 pub type Moment = u64;
 
-/// What a client did, when it sent the request and when it got the answer.
+/// A client operation, with the times of its request and response.
 #[derive(Debug, Clone)]
 pub struct Operation {
     pub key: usize,
     pub what: What,
     pub begin: Moment,
-    /// `None`: no answer, so it may have taken effect at any later time, or never.
+    /// `None` without a response: it may have taken effect at any later time, or never.
     pub end: Option<Moment>,
 }
 
@@ -35,7 +35,7 @@ pub enum Ended {
     Done,
     /// Its condition did not hold.
     Lost,
-    /// The server answered that nothing was written.
+    /// The server responded that nothing was written.
     Refused,
     Unknown,
 }
@@ -119,8 +119,7 @@ fn order(base: u64, operations: &[Operation]) -> Result<(HashMap<u64, u64>, u64)
     Ok((positions, last))
 }
 
-/// An operation that began after another one was answered must not precede it in the order of
-/// values.
+/// An operation that began after another one completed must not precede it in the order of values.
 fn never_back(placed: &mut [(&Operation, u64, bool)]) -> Result<(), String> {
     placed.sort_by_key(|(operation, ..)| operation.begin);
     let mut ended: Vec<_> = placed.to_vec();
@@ -146,7 +145,7 @@ fn never_back(placed: &mut [(&Operation, u64, bool)]) -> Result<(), String> {
     Ok(())
 }
 
-/// A CAS may fail only if another value was current at some time between request and answer.
+/// A CAS may fail only if another value was current at some time between request and response.
 fn lost_to_somebody(
     lost: &Operation,
     wanted: Option<u64>,

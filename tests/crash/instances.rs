@@ -58,7 +58,7 @@ fn outcome(done: bool, message: &str) -> Outcome {
     }
 }
 
-/// The current number of a key; `Err` without an answer.
+/// The current number of a key, or `Err` if there is no response.
 ///
 /// # Panics
 /// If there is more than one instance, or one without a number.

@@ -11,7 +11,7 @@ use nacre_testkit::server::{Server, binary};
 use std::process::Command;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// Kills without `NACRE_KILLS`: as many as fit into a minute on a busy machine.
+/// The number of kills if `NACRE_KILLS` is unset: as many as fit into a minute on a busy machine.
 const KILLS: u64 = 25;
 /// Kills for each data directory: the stored history grows with each kill (3 MiB on a fast
 /// machine), and so does the time of a start. A remainder is spread over the directories.
@@ -23,13 +23,13 @@ const WORK_MS_MAX: u64 = 800;
 const STOPPING_MS_MAX: u64 = 60;
 /// Longest time from a start to its kill; a start takes about twice as long.
 const STARTING_MS_MAX: u64 = 120;
-/// Most killed starts in a row.
+/// The maximum number of consecutive kills during startup.
 const STARTS_MAX: u64 = 3;
 /// Keys of earlier rounds that are checked after each kill; after the last kill all are.
 const LOOK_BACK: u64 = 20;
-/// Most new keys to remember; above this every second one is dropped.
+/// The maximum number of new keys to remember; above it, every second one is dropped.
 const SETTLED_MAX: usize = 100_000;
-/// One of so many kills comes right after a checkpoint, while the log is being purged.
+/// One in this many kills comes right after a checkpoint, while the log is being purged.
 const AFTER_CHECKPOINT: u64 = 12;
 const CHECKPOINTS: &str = "nacre_store_checkpoints_total";
 /// A small history, so that its removal is also in progress when the server is killed.

@@ -74,7 +74,7 @@ impl Mount {
         self.home.clone()
     }
 
-    /// The mounted folder.
+    /// The mounted directory.
     pub fn data(&self) -> PathBuf {
         self.home.path().join("data")
     }

@@ -1,6 +1,6 @@
-//! The store of a released version, killed with log entries after its last checkpoint: all data is
-//! there. `data/0.1.0` was written by that version and never changes. So it is with the instances
-//! of clients that such a version had when it ended.
+//! Loads the store of a released version that was killed with log entries after its last
+//! checkpoint, and its file of ephemeral instances. `data/0.1.0` was written by that version and
+//! never changes.
 
 use flate2::read::GzDecoder;
 use nacre_testkit::http::{get_text, send, send_ok};
@@ -10,7 +10,7 @@ use std::io;
 use std::path::Path;
 use std::process::Command;
 
-/// A data directory with that store.
+/// A data directory with the store of this version.
 fn unpacked(version: &str) -> Directory {
     let home = Directory::new("released");
     let store = home.path().join("data/raft");
@@ -33,7 +33,7 @@ fn tool(home: &Directory, arguments: &[&str]) -> String {
     text
 }
 
-/// Asserts that the answer of a path contains all of these texts.
+/// Asserts that the response for a path contains all of these strings.
 fn shows(server: &Server, path: &str, wanted: &[&str]) {
     let answer = get_text(server.http_port(), path).expect("an answer");
     for text in wanted {
@@ -108,7 +108,8 @@ fn a_store_with_baselines_is_loaded() {
     shows(&server, "/nacos/v1/cs/configs?group=g&dataId=d", &["from log"]);
 }
 
-/// Whoever subscribes before the clients have registered again is told the instances they had.
+/// A client that subscribes before the providers have registered again receives their saved
+/// instances.
 #[test]
 fn instances_of_the_last_run_are_shown_after_a_start() {
     let home = Directory::new("released-instances");

@@ -98,7 +98,7 @@ pub struct Seen {
     pub fresh: Vec<Fresh>,
 }
 
-/// The clients of one round; they work until the server stops answering.
+/// The clients of one round; they run until the server stops responding.
 pub struct Round {
     field: &'static Field,
     threads: Vec<JoinHandle<Seen>>,
@@ -190,7 +190,7 @@ impl Writer {
         seen
     }
 
-    /// Returns whether the server still answers.
+    /// Returns whether the server still responds.
     fn write(&self, seen: &mut Seen, key: usize, condition: Option<(u64, &str)>) -> bool {
         let number = self.field.number();
         let begin = self.field.now();

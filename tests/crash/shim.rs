@@ -4,8 +4,8 @@ use nacre_testkit::skip::skipped;
 use std::path::Path;
 use std::process::Command;
 
-/// Builds one of this folder's sources. `None` without a C compiler; the test is then skipped with
-/// a message.
+/// Compiles a C source of this directory. Returns `None`, and reports the test as skipped, without
+/// a C compiler.
 pub fn build(folder: &Path, name: &str) -> Option<String> {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/crash").join(name);
     let library = folder.join(name).with_extension("so");
@@ -23,7 +23,7 @@ pub fn build(folder: &Path, name: &str) -> Option<String> {
     }
 }
 
-/// A path of the build as text, for environment variables.
+/// Converts a path to a string, for environment variables.
 pub fn text(path: &Path) -> String {
     path.to_str().expect("paths of the build are text").to_owned()
 }

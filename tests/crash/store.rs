@@ -1,5 +1,5 @@
-//! A server whose disk will fail: the configs that it acknowledged, and checks of what works
-//! without the disk.
+//! Helpers for disk failure tests: the acknowledged configs, and checks of what must work without
+//! the disk.
 
 use crate::crash::configs::{Outcome, WAIT, connect, publish_sized, query};
 use nacre_client::{Client, Profile, ServiceName, addresses, instance};
@@ -40,7 +40,7 @@ impl Published {
         outcome
     }
 
-    /// Publishes until a write is refused, and returns the message of the refusal.
+    /// Publishes until a write is rejected, and returns the error message.
     pub fn until_refused(&mut self, client: &Client, most: usize) -> String {
         for _ in 0..most {
             if let Outcome::Refused(sentence) = self.one_more(client) {
@@ -54,8 +54,8 @@ impl Published {
         self.acknowledged.len()
     }
 
-    /// Checks that acknowledged configs are there and complete, that those with an unknown result
-    /// are complete or absent, and that refused ones are absent.
+    /// Checks that acknowledged configs are complete, that those with an unknown outcome are
+    /// complete or absent, and that rejected ones are absent.
     pub fn check(&self, client: &Client) {
         for number in &self.acknowledged {
             assert_eq!(found(client, *number), Some(*number), "acknowledged");
@@ -89,7 +89,7 @@ pub fn naming_goes_on(server: &Server) {
     publisher.deregister(&service, &instance("10.0.0.1", 1, &[])).expect("deregister");
 }
 
-/// Checks all that must work during every fault of the disk.
+/// Checks everything that must keep working during any disk fault.
 pub fn all_but_writes_go_on(server: &Server, published: &Published) {
     published.check(&connect(server.grpc_address()).expect("connect"));
     naming_goes_on(server);
