@@ -1,4 +1,4 @@
-//! Namespaces, quotas, users and their rights, both ways.
+//! Namespaces, quotas, users and permissions, written by the node or by another server.
 
 use crate::database::support::*;
 use nacre_testkit::database::{Engine, Kind};
@@ -63,7 +63,7 @@ pub fn users_and_rights_go_both_ways(engine: &mut Engine) {
     assert_eq!(call(&node, "GET", &target, "").json()["data"], false);
     post("/nacos/v3/auth/permission", permission);
     assert_eq!(login(&node, "bob", "bob-secret").status, 200);
-    // Another server gives a user of its own the same password and role.
+    // Another server creates a user with the same password and role.
     engine.sql(
         "INSERT INTO users (username, password, enabled) \
          SELECT 'eve', password, TRUE FROM users WHERE username = 'bob'; \

@@ -1,4 +1,4 @@
-//! Commands about the files of a node whose configs are in an external database.
+//! Commands on the data directory of a node whose configs are in an external database.
 
 use crate::database::support::*;
 use nacre_testkit::database::Engine;
@@ -6,7 +6,7 @@ use nacre_testkit::server::{Directory, Server, binary};
 use std::path::Path;
 use std::process::Command;
 
-/// What a command says about a data directory, and whether it succeeded.
+/// Runs a command on a data directory. Returns its output and whether it succeeded.
 fn said(arguments: &[&str], data: &Path) -> (String, bool) {
     let output = Command::new(binary()).args(arguments).arg("--data").arg(data).output();
     let output = output.expect("run nacre");
@@ -28,7 +28,7 @@ pub fn a_backup_says_what_the_database_holds(engine: &mut Engine) {
     assert!(is_fine && text.contains("NOT included: configs"), "{text}");
     let (text, is_fine) = said(&["inspect", "configs"], &data);
     assert!(!is_fine && text.contains("are in an external database"), "{text}");
-    // What is in neither is in the other.
+    // The backup and the database together hold all data.
     let home = Directory::new("restored");
     let (text, is_fine) = said(&["restore", &place("running")], &home.path().join("data"));
     assert!(is_fine && text.contains("NOT included: configs"), "{text}");

@@ -1,4 +1,4 @@
-//! Configs, both ways.
+//! Configs, written by the node or by another server.
 
 use crate::database::nacos;
 use crate::database::support::*;
@@ -8,8 +8,8 @@ use nacre_testkit::http::send_with;
 use nacre_testkit::server::Server;
 use std::time::Duration;
 
-/// How long a change by others may take to be seen. The tests of other folders run beside these, so
-/// it is more than the second that an idle machine keeps.
+/// The time limit for external changes to become visible. An idle machine needs one second; other
+/// test suites run concurrently.
 const SEEN_WITHIN: Duration = Duration::from_secs(5);
 
 pub fn a_publish_is_written_as_nacos_writes_it(engine: &mut Engine) {
@@ -59,7 +59,7 @@ pub fn changes_of_others_arrive_within_a_second(engine: &mut Engine) {
         nacos::remove(engine, "public", &name);
         waits.push(sees(&node, &name, None));
     }
-    // By hand, without a row of history.
+    // Manual SQL edits, without a history row.
     engine.sql("UPDATE config_info SET content = 'by hand', md5 = 'x' WHERE data_id = 'old'");
     waits.push(sees(&node, "old", Some("by hand")));
     engine.sql("DELETE FROM config_info WHERE data_id = 'old'");
@@ -92,7 +92,7 @@ pub fn nodes_see_each_other_through_the_database(engine: &mut Engine) {
         assert_eq!(content(&one, "shared").as_deref(), Some(&*text), "the writer's own node");
         sees(&other, "shared", Some(&text));
     }
-    // A CAS with the md5 of an older content fails, whichever node is asked.
+    // A CAS with the MD5 of older content fails on either node.
     let stale = format!("&casMd5={}", nacos::md5("v0"));
     for node in [&one, &other] {
         let target = "/nacos/v1/cs/configs";
@@ -107,7 +107,7 @@ pub fn nodes_see_each_other_through_the_database(engine: &mut Engine) {
     assert_eq!(content(&one, "shared").as_deref(), Some("v4"));
     remove(&other, "shared");
     sees(&one, "shared", None);
-    // Many writers on both nodes: what each was told last is what both have.
+    // Concurrent writers on both nodes: both converge on the last acknowledged writes.
     std::thread::scope(|scope| {
         for (number, node) in [&one, &other, &one, &other].into_iter().enumerate() {
             scope.spawn(move || {
@@ -166,7 +166,7 @@ pub fn gray_releases_go_both_ways(engine: &mut Engine) {
 }
 
 pub fn the_default_namespace_has_two_names(engine: &mut Engine) {
-    // A Nacos 2 knows the empty name only.
+    // Nacos 2 uses only the empty name.
     nacos::add(engine, "", "of-2", "one");
     let both = node(engine, &[]);
     assert_eq!(content(&both, "of-2").as_deref(), Some("one"));
@@ -223,7 +223,7 @@ pub fn what_does_not_fit_is_refused_with_the_reason(engine: &mut Engine) {
     let node = node(engine, &[]);
     engine.sql("ALTER TABLE config_info ADD CONSTRAINT own CHECK (app_name <> 'forbidden')");
     assert_eq!(publish(&node, "c", "one", "&appName=forbidden").text(), "false");
-    // The API of 1.x says no more than that.
+    // The 1.x API returns no further detail.
     let refused = |name: &str, rest: &str| {
         let form = format!("dataId={name}&groupName=g&{rest}");
         let answer = call(&node, "POST", "/nacos/v3/admin/cs/config", &form);
@@ -238,7 +238,7 @@ pub fn what_does_not_fit_is_refused_with_the_reason(engine: &mut Engine) {
     published(&node, "C", "other");
     assert_eq!(content(&node, "c").as_deref(), Some("\u{1F41A}"));
     if engine.kind() == Kind::MariaDb {
-        // As Nacos' own file makes the column.
+        // The column definition of Nacos' own schema file.
         engine.sql(
             "DELETE FROM config_info; ALTER TABLE config_info MODIFY content longtext \
                     CHARACTER SET utf8 COLLATE utf8_bin NOT NULL",
@@ -264,7 +264,7 @@ pub fn rows_are_read_as_java_writes_them(engine: &mut Engine) {
     assert_eq!(content(&node, "long").map(|text| text.len()), Some(LONG));
     let shown = "/nacos/v1/cs/configs?show=all&dataId=bare&group=g";
     assert_eq!(call(&node, "GET", shown, "").json()["type"], "text");
-    // Removed and made again between two looks: another row with another id.
+    // Deleted and recreated between two polls, so the row has a new ID.
     for round in 0..20 {
         engine.sql("DELETE FROM config_info WHERE data_id = 'bare'");
         add("bare", &format!("'again {round}'"));
@@ -301,7 +301,7 @@ pub fn servers_whose_clocks_differ_see_each_others_changes(engine: &mut Engine) 
             ),
         );
         sees(&both, &name, Some("theirs"));
-        // A node that starts sees the same.
+        // A newly started node serves the same content.
         let other = node(engine, &[]);
         assert_eq!(content(&other, &name).as_deref(), Some("theirs"));
         published(&both, &name, "ours again");

@@ -5,7 +5,7 @@ use crate::database::support::*;
 use nacre_testkit::database::{Engine, Kind, OTHER_ADDRESS};
 
 pub fn connections_are_encrypted_as_asked(engine: &mut Engine) {
-    // As users of each write them: any certificate, one by an authority, one for this host.
+    // Each database's names for the modes: encrypt only, verify the CA, verify the host name.
     let (modes, file) = match engine.kind() {
         Kind::MariaDb => (
             ["sslMode=REQUIRED", "sslMode=VERIFY_CA", "sslMode=VERIFY_IDENTITY"],
@@ -24,7 +24,7 @@ pub fn connections_are_encrypted_as_asked(engine: &mut Engine) {
         let node = node(engine, &[&engine.url(parameters)]);
         published(&node, "c", "one");
     };
-    // A server without encryption is not used without it.
+    // If TLS is required, a server without TLS is rejected.
     for mode in modes {
         let said = refused(engine, mode);
         assert!(said.contains("TLS") || said.contains("encrypted"), "{said}");
@@ -34,7 +34,7 @@ pub fn connections_are_encrypted_as_asked(engine: &mut Engine) {
     if engine.kind() == Kind::MariaDb {
         engine.try_sql("ALTER USER 'nacos'@'%' REQUIRE SSL").expect("demand encryption");
     }
-    // As Java's clients do if nothing is said.
+    // The default prefers TLS, like the Java drivers.
     works(engine, "");
     works(engine, modes[0]);
     works(engine, &format!("{}&{authority}", modes[2]));
@@ -49,7 +49,7 @@ pub fn connections_are_encrypted_as_asked(engine: &mut Engine) {
     } else {
         refused(engine, "useSSL=false");
     }
-    // The authority is not one that this machine trusts.
+    // The CA is not in the system trust store.
     refused(engine, modes[1]);
     let missing = refused(engine, &format!("{}&{file}/none.pem", modes[1]));
     assert!(missing.contains("/none.pem"), "{missing}");

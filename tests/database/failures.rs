@@ -1,4 +1,4 @@
-//! The database goes away and comes back.
+//! Database outages and failover.
 
 use crate::database::support::*;
 use nacre_testkit::database::{Engine, Kind};
@@ -71,13 +71,13 @@ pub fn nothing_acknowledged_is_lost_when_the_database_dies(engine: &mut Engine) 
     for (name, last) in kept {
         let rows = engine.sql(&format!("SELECT content FROM config_info WHERE data_id = '{name}'"));
         let there: i32 = rows[0].parse().expect("a round");
-        // One whose answer was lost may have been written.
+        // A write whose response was lost may have been applied.
         assert!(there >= last, "{name}: {there} is there, {last} was acknowledged");
         sees(node, &name, Some(&rows[0]));
     }
 }
 
-/// With two databases, the one that takes writes is used.
+/// With two databases, the writable one is used.
 #[test]
 fn the_writable_database_is_found() {
     let (Some(one), Some(other)) = (Engine::start(Kind::MariaDb), Engine::start(Kind::MariaDb))
@@ -92,7 +92,7 @@ fn the_writable_database_is_found() {
     let node = node(&one, &["db.num=2", &second]);
     published(&node, "c", "one");
     assert_eq!(one.sql("SELECT COUNT(*) FROM config_info"), ["2"]);
-    // They change places. The replica has the same rows.
+    // The databases swap roles. The replica has the same rows.
     other.sql(
         "INSERT INTO config_info (data_id, group_id, tenant_id, content, md5) \
                VALUES ('c', 'g', 'public', 'one', 'f97c5d29941bfb1b2fdab0874906ab82')",

@@ -12,7 +12,7 @@ fn a_database_is_healthy_while_it_answers_and_takes_writes() {
         let answer = call(&node, "PUT", &format!("/nacos/v1/ns/{target}"), "");
         assert_eq!(answer.status, 200, "{target}: {}", answer.text());
     };
-    // As often as the bounds of the switches allow.
+    // The shortest interval that the switches allow.
     let pace = "%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D";
     put(&format!("operator/switches?entry=mysqlHealthParams&value={pace}"));
     put("operator/switches?entry=healthCheckTimes&value=1");

@@ -10,7 +10,7 @@ pub fn md5(content: &str) -> String {
     String::from_utf8_lossy(&output.stdout)[..32].to_owned()
 }
 
-/// A row of history, as each change leaves one.
+/// Inserts the history row that each change writes.
 fn history(tenant: &str, data_id: &str, content: &str, operation: char, gray: &str) -> String {
     let kind = if gray.is_empty() { "formal" } else { "gray" };
     format!(
@@ -35,7 +35,7 @@ pub fn add(engine: &Engine, tenant: &str, data_id: &str, content: &str) {
     ));
 }
 
-/// Publishes another content.
+/// Updates a config's content.
 pub fn update(engine: &Engine, tenant: &str, data_id: &str, content: &str) {
     engine.sql(&format!(
         "BEGIN; UPDATE config_info SET content = '{content}', md5 = '{}', src_ip = '10.0.0.9', \

@@ -1,4 +1,4 @@
-//! Names that a collation takes for equal, and the name that marks copies.
+//! Names that a collation treats as equal, and the author name that marks migrated copies.
 
 use crate::database::nacos;
 use crate::database::support::*;

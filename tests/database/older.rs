@@ -5,7 +5,7 @@ use nacre_testkit::database::{Engine, Kind};
 use nacre_testkit::http::send_with;
 use nacre_testkit::server::Server;
 
-/// Makes today's tables those of Nacos 1.4.
+/// Downgrades the current schema to that of Nacos 1.4.
 fn make_old(engine: &Engine) {
     let big = if engine.kind() == Kind::MariaDb { "longtext" } else { "text" };
     let serial = match engine.kind() {
@@ -46,7 +46,7 @@ pub fn tables_of_an_older_nacos_are_used_and_extended(engine: &mut Engine) {
     assert_eq!(content(&first, "beta").as_deref(), Some("for some"), "a release under way");
     let said = first.log_tail();
     assert!(said.contains("an older Nacos schema") && said.contains("new gray"), "{said}");
-    // Both ways, with a server of that time.
+    // Changes sync in both directions with a server of that version.
     published(&first, "old", "from here");
     assert_eq!(
         engine.sql("SELECT content FROM config_info WHERE data_id = 'old'"),
@@ -61,7 +61,7 @@ pub fn tables_of_an_older_nacos_are_used_and_extended(engine: &mut Engine) {
     sees(&first, "old", Some("later"));
     let page = "/nacos/v1/cs/history?search=accurate&dataId=old&group=g&pageNo=1&pageSize=10";
     assert_eq!(call(&first, "GET", page, "").json()["totalCount"], 2);
-    // What there is no place for is refused, with the reason.
+    // Data that the old schema cannot store is rejected, with the reason.
     let key = "dataId=old&groupName=g&content=sealed&encryptedDataKey=k";
     let refused = call(&first, "POST", "/nacos/v3/admin/cs/config", key);
     assert!(refused.text().contains("cannot store keys"), "{}", refused.text());
@@ -80,7 +80,8 @@ pub fn tables_of_an_older_nacos_are_used_and_extended(engine: &mut Engine) {
     assert_eq!(content(&first, "stopped").as_deref(), Some("formal"));
     assert_eq!(engine.sql("SELECT data_id FROM config_info_beta"), ["beta"]);
     assert_eq!(engine.sql("SELECT nid FROM his_config_info WHERE data_id = 'stopped'"), [""; 0]);
-    // With the files for them, the tables hold everything, and what was under way goes on.
+    // After the migration scripts, the tables can store everything, and ongoing gray releases
+    // continue.
     engine.run_file("-2.1");
     engine.run_file("-2.5");
     first.terminate();

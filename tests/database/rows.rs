@@ -1,4 +1,4 @@
-//! The rows are the truth: starts, SQL edits, invalid rows and restores.
+//! The rows are the source of truth: startup, SQL edits, invalid rows and restores.
 
 use crate::database::nacos;
 use crate::database::support::*;

@@ -119,7 +119,7 @@ pub fn logins_work_after_a_late_database(engine: &mut Engine) {
     assert_eq!(login(&node, "nacos", "secret-1").status, 200);
 }
 
-/// From MariaDB 12 on, `read_only` is a word.
+/// Since MariaDB 12, `read_only` is an enum instead of a number.
 #[test]
 fn read_only_may_be_a_word() {
     crate::database::with_tables(Kind::MariaDb, |engine| {

@@ -1,11 +1,11 @@
-//! Starts with a database that cannot be used.
+//! Startup with an unusable database.
 
 use crate::database::support::*;
 use nacre_testkit::database::Engine;
 use nacre_testkit::hosts_file::binary_with_hosts;
 use nacre_testkit::server::{Directory, Server, free_port};
 
-/// Starts a node that must end by itself, and returns what it said.
+/// Starts a node that must exit with an error, and returns the end of its log.
 pub fn last_words(settings: &[String], more: &[&str]) -> String {
     let mut arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
     arguments.extend(more.iter().flat_map(|setting| ["-D", setting]));
@@ -15,7 +15,7 @@ pub fn last_words(settings: &[String], more: &[&str]) -> String {
     node.log_tail()
 }
 
-/// All of these are on one page, which is read by one statement.
+/// All rows are on one page, which one statement reads.
 pub fn a_start_holds_large_contents_once(engine: &mut Engine) {
     const ROWS: u64 = 60;
     const BYTES: u64 = 2_000_000;
@@ -58,7 +58,7 @@ pub fn a_start_says_what_is_wrong(engine: &mut Engine) {
     engine.kill();
     let said = last_words(&settings, &["nacre.database.patience=1500"]);
     assert!(said.contains("connect to the database within 1 s"), "{said}");
-    // A database that comes later is waited for.
+    // The node waits for a database that starts later.
     let arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
     let mut node = Server::begin_on(free_port(), &arguments);
     until("it says what it waits for", || node.log_tail().contains("the database is unavailable"));

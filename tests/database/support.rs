@@ -1,4 +1,4 @@
-//! What the tests share: calls of a node's HTTP API.
+//! Shared helpers for calling a node's HTTP API.
 
 use nacre_testkit::database::Engine;
 pub use nacre_testkit::http::metric;
@@ -30,7 +30,7 @@ pub fn call(node: &Server, method: &str, target: &str, form: &str) -> Response {
 
 const CONFIGS: &str = "/nacos/v1/cs/configs";
 
-/// Publishes a config of group `g`; `more` are further parameters. Returns the whole answer.
+/// Publishes a config in group `g`; `more` holds extra parameters. Returns the response.
 pub fn publish(node: &Server, data_id: &str, content: &str, more: &str) -> Response {
     call(node, "POST", CONFIGS, &format!("dataId={data_id}&group=g&content={content}{more}"))
 }
