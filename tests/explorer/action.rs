@@ -50,7 +50,7 @@ pub enum Action {
     /// Names the operation that the next actions belong to.
     Begin(&'static str),
 
-    // What an operator does.
+    // Operator actions.
     /// Creates the next node, stopped and empty.
     Provision,
     /// Starts a node with a member list.
@@ -78,7 +78,7 @@ pub enum Action {
     Redirect(usize),
     PublishLarge(usize),
 
-    // What goes wrong.
+    // Faults.
     Inject(Fault),
     /// Ends all faults, and restarts the nodes that they stopped or latched.
     Heal,
@@ -90,7 +90,7 @@ pub enum Action {
     ShiftClock(usize, i64),
     SleepMs(u64),
 
-    // What the checks need to know.
+    // Hints for the checks.
     /// The node is no member until it is wiped: it must never be ready or acknowledge a write.
     Outsider(usize),
     /// The node may exit by itself until it is wiped.
@@ -100,7 +100,7 @@ pub enum Action {
     /// All nodes are stopped. The history continues from the data of the last recovery or restore.
     NewCluster,
 
-    // What must happen.
+    // Expectations.
     /// Each of these nodes acknowledges a write, and all serve everything acknowledged before.
     AwaitWrites(Vec<usize>),
     AwaitReady(usize),

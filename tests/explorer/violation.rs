@@ -14,7 +14,7 @@ pub enum Invariant {
     LiveProviders,
     /// Grants of a lock never overlap, and their fencing tokens strictly increase.
     MutualExclusion,
-    /// Readiness and `nacre status` are true.
+    /// Readiness and `nacre status` are accurate.
     HealthSignals,
     /// Mixed versions cannot diverge.
     Versions,

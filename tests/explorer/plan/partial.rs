@@ -1,4 +1,4 @@
-//! What only the seeds from [`super::FIRST_PARTIAL_SEED`] on do.
+//! Operations used only by seeds from [`super::FIRST_PARTIAL_SEED`] on.
 
 use super::{Generator, Operation};
 use crate::explorer::action::Action::*;

@@ -1,4 +1,4 @@
-//! Waits for what must happen, and watches for what must not.
+//! Liveness and safety checks.
 
 use super::{Outcome, Run};
 use crate::explorer::action::Fault;
