@@ -83,7 +83,7 @@ fn a_request_that_trickles_in_byte_by_byte() {
     let parts = [unary(1, b"slow"), call(3, "/bidi"), frame(DATA, 0, 3, &message(b"too"))];
     for (number, part) in parts.iter().enumerate() {
         for (position, byte) in part.iter().enumerate() {
-            // Part 1 is the head of a stream, whose first message is still missing.
+            // Part 1 is the HEADERS frame of a stream whose first message has not arrived yet.
             let whole = position + 1 == part.len() && number != 1;
             assert_eq!(wire.send([*byte]).incomplete, !whole);
         }
@@ -113,7 +113,8 @@ fn an_open_stream_takes_and_gives_messages_until_both_end() {
 
 #[test]
 fn the_first_message_of_a_stream_is_waited_for() {
-    // A client without TCP_NODELAY sends it only after our kernel has acknowledged the head.
+    // A client without TCP_NODELAY sends the message only after our kernel acknowledges the
+    // headers.
     let mut wire = Wire::new();
     assert!(wire.send(call(1, "/bidi")).incomplete);
     assert!(!wire.send(frame(DATA, 0, 1, &message(b"setup"))).incomplete);
@@ -259,7 +260,7 @@ fn requests_with_wrong_framing_are_internal() {
         assert!(told[0].contains("grpc-status=13") && told[0].contains(expected), "{told:?}");
         assert_eq!((wire.codec.counters.requests_malformed, wire.connection.streams()), (1, 0));
         assert!(wire.noted().is_empty());
-        // The same in pieces.
+        // The same body, one byte per frame.
         wire.send(call(3, "/unary"));
         for byte in body {
             wire.send(frame(DATA, 0, 3, &[*byte]));

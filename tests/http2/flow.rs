@@ -1,4 +1,4 @@
-//! Flow control in both directions, and output that is held back for a slow peer.
+//! Flow control in both directions, and output that is buffered for a slow peer.
 
 use super::support::*;
 use bytes::Bytes;
@@ -24,7 +24,7 @@ fn a_large_answer_goes_out_in_frames_and_waits_for_the_window() {
     wire.send(unary(1, b"x"));
     let body = Bytes::from(vec![b'b'; 100_000]);
     assert_eq!(shared(&mut wire, 1, &body, true), Outcome::Held);
-    // 65,535 bytes of window: three full frames and a rest.
+    // A window of 65,535 bytes: three full frames and a remainder.
     let told = wire.told();
     assert_eq!(
         data_bytes(&told, 1),
@@ -188,7 +188,7 @@ fn a_socket_that_takes_nothing_is_too_slow() {
     assert_eq!(wire.check().unwrap_err().reason, Reason::TooSlow);
 }
 
-/// Heads of other answers pass a closed window. That does not help what waits behind it.
+/// Headers of other responses bypass a closed window, but do not advance the blocked data.
 #[test]
 fn small_frames_that_go_through_are_no_progress() {
     let mut wire = Wire::new();

@@ -87,7 +87,7 @@ fn random_frame(random: &mut Seeded, open: &mut u32) -> Vec<u8> {
     }
 }
 
-/// What a server did with some bytes: its output, the events of its service, and why it closed.
+/// Feeds chunks to a server. Returns its output, its service events and the close reason.
 fn serve(pieces: &[&[u8]], answer_seed: u64) -> (Vec<u8>, Vec<String>, Option<&'static str>) {
     let mut small = Limits { connection_body_bytes_max: 200, message_bytes_max: 100, ..limits() };
     small.http2.held_bytes_max = 10_000;

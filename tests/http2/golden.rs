@@ -54,7 +54,7 @@ fn messages(mut payload: &[u8]) -> Vec<&[u8]> {
     messages
 }
 
-/// Replays a capture; the client's bytes arrive in pieces of `piece` bytes.
+/// Replays a capture; the client's bytes arrive in chunks of `chunk_size` bytes.
 fn replay(capture: &str, piece: usize) {
     let lines: Vec<(&str, Vec<u8>)> =
         capture.lines().map(|line| (&line[..1], bytes(&line[2..]))).collect();

@@ -32,8 +32,8 @@ const COMPRESSION: [&str; 4] = [
     "server_compressed_streaming",
 ];
 
-/// How long a soak may take: by themselves the clients allow a second for a call, which a busy
-/// machine may need.
+/// Soak test timeouts. By default the clients allow one second per call, which a busy machine may
+/// exceed.
 const PATIENCE: [&str; 2] =
     ["--soak_per_iteration_max_acceptable_latency_ms=60000", "--soak_overall_timeout_seconds=60"];
 

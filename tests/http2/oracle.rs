@@ -48,7 +48,7 @@ fn random_fields(random: &mut Seeded) -> Fields {
         .collect()
 }
 
-/// Answers each request with the next head of `answers` and returns the heads it has read.
+/// Responds to each request with the next headers of `responses`. Returns the request headers.
 async fn serve_heads(mut io: DuplexStream, answers: Vec<Fields>) -> Vec<Fields> {
     let mut core = http2::Core::new(http2::Limits::default(), &[], &[]);
     let mut connection = http2::Connection::<()>::new(0);

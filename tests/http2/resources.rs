@@ -7,7 +7,7 @@ use nacre_transport::http2::hpack::encode;
 /// Bytes of one idle connection with an open stream: the struct and its heap. Java's connection
 /// takes 320; Go's has seven more deadlines in its HPACK table.
 const IDLE_BYTES_MAX: usize = 352;
-/// The same for a Go client after long use, whose HPACK table is full of deadlines.
+/// The limit for a long-lived Go client, whose HPACK table is full of deadlines.
 const IDLE_FULL_TABLE_BYTES_MAX: usize = 800;
 
 fn bytes(hex: &str) -> Vec<u8> {

@@ -1,4 +1,4 @@
-//! Rules of RFC 9113: frames of a client, and the last frame that the server must answer with.
+//! RFC 9113 conformance: client frames, and the last frame that the server must respond with.
 
 use super::support::*;
 use nacre_transport::grpc::Reason;

@@ -288,7 +288,7 @@ impl Decoder {
     }
 }
 
-/// Printable text as it is, the rest as dots; long payloads as their size.
+/// Formats a payload: printable bytes as they are, others as dots, long payloads as their size.
 fn shown(payload: &[u8]) -> String {
     if payload.len() > 64 {
         return format!("({} bytes)", payload.len());
