@@ -18,7 +18,7 @@ pub const SECRETS: Kind = ["v1", "Secret", "secrets"];
 pub const DISCOVERIES: Kind = ["nacos.io/v1", "ServiceDiscovery", "servicediscoveries"];
 pub const CONFIGURATIONS: Kind = ["nacos.io/v1", "DynamicConfiguration", "dynamicconfigurations"];
 
-/// Waits for a condition. It polls less often than `wait::until`, to spare the API server.
+/// Waits for a condition. It polls less often than `wait::until`, to reduce API server load.
 #[track_caller]
 pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let started = Instant::now();
@@ -187,7 +187,7 @@ pub fn slice(service: &str, addresses: &[&str]) -> Value {
     })
 }
 
-/// A service as clients get it.
+/// The instance list of a service in the group `KUBERNETES`, as clients receive it.
 pub fn listed(port: u16, namespace: &str, service: &str) -> Value {
     listed_of(port, [namespace, "KUBERNETES", service])
 }
@@ -199,12 +199,12 @@ pub fn listed_of(port: u16, [namespace, group, service]: [&str; 3]) -> Value {
     get_json(port, &path)
 }
 
-/// Its healthy instances, as `ip:port`, sorted.
+/// The sorted healthy instances, as `ip:port`, of a service in the group `KUBERNETES`.
 pub fn addresses(port: u16, namespace: &str, service: &str) -> Vec<String> {
     addresses_of(port, [namespace, "KUBERNETES", service])
 }
 
-/// The same for a service by namespace, group and name.
+/// The sorted healthy instances, as `ip:port`, of a service given by namespace, group and name.
 pub fn addresses_of(port: u16, name: [&str; 3]) -> Vec<String> {
     let list = listed_of(port, name);
     let hosts = list["hosts"].as_array().map_or(&[][..], Vec::as_slice);

@@ -1,5 +1,5 @@
-//! Responses that an API server gives only under stress. A plain HTTP front sends them, and
-//! forwards everything else to the real one.
+//! Responses that an API server sends only under load. A plain HTTP proxy sends them, and forwards
+//! everything else to the real server.
 
 use crate::kubernetes::incoming::{IMPORT, wait_for};
 use crate::kubernetes::support::{Namespace, until, wait_for_alert, wait_for_log};
