@@ -163,7 +163,7 @@ fn a_private_server_is_never_public_during_an_import() {
         ["nacre-ai-content", "nacre-ai-record", "mcp-server", "mcp-tools", "mcp-server-versions"];
     assert_eq!(groups, expected);
 
-    // The state after an interruption: the first writes, and no note of the others.
+    // Simulates an interruption: only the first writes exist, and the others are not recorded.
     written[3..].iter().for_each(|config| remove_config(&new, config));
     std::fs::remove_dir_all(new.home().join("state")).expect("remove the state");
     let (text, exit) = import(&old.address(), &new, &[]);
@@ -236,7 +236,7 @@ fn the_bridge_undoes_no_deletion_without_a_valid_baseline() {
     fill(&old);
     assert_eq!(import(&old.address(), &new, &["--state", state.to_str().expect("a path")]).1, 0);
     delete(&new, &ai("prompt"), &[("promptKey", "greeting")]);
-    // It leaves no tombstone, so only the import knows of it.
+    // This deletion leaves no tombstone, so only the import's state records the card.
     delete(&old, &ai("a2a"), &[("agentName", "Travel Agent")]);
     let before = [configs(&old), configs(&new)];
     let reports = |expected: &str| {

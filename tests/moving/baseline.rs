@@ -1,4 +1,4 @@
-//! What the bridge stores on either server, and what it refuses to replace.
+//! What the bridge writes to either server, and what it does not overwrite.
 
 use crate::moving::process::{self, Address, Bridge};
 use crate::moving::support::{

@@ -59,7 +59,7 @@ fn instances_go_both_ways(old: &Server, address: &str) {
     until("a new service", || ports(old, "unknown") == Some(vec![3]));
     assert_eq!(ports(&new, "known"), Some(vec![1, 2]));
 
-    // A client that moves has no copy beside itself.
+    // A client that moves to the new server replaces its mirrored copy.
     let moved = publisher(&new, "known", 1);
     until("one of each", || ports(&new, "known") == Some(vec![1, 2]));
     drop(first);
@@ -73,7 +73,7 @@ fn instances_go_both_ways(old: &Server, address: &str) {
             until("nothing is left", || ports(server, service) == Some(vec![]));
         }
     }
-    // Nothing comes back: two rounds later it is the same.
+    // No instance reappears in later rounds.
     let rounds = bridge.status();
     assert_eq!(rounds["old"]["answers"], true, "{rounds}");
     until("all is equal", || bridge.status()["instances_differ"] == 0);
@@ -82,7 +82,7 @@ fn instances_go_both_ways(old: &Server, address: &str) {
     assert_eq!((ports(old, "known"), ports(&new, "known")), (Some(vec![]), Some(vec![])));
 }
 
-/// Looks at a service all the time: while a server answers, it shows these instances.
+/// Polls a service, and asserts that every response lists exactly these ports.
 fn watch(server: &Server, ports_: &[u64], stop: &AtomicBool, looks: &AtomicU64) {
     while !stop.load(Ordering::Relaxed) {
         if let Some(seen) = ports(server, "held") {
@@ -110,7 +110,7 @@ fn no_restart_shortens_a_list_on_the_other_side() {
         until("the bridge notices", || bridge.status()["old"]["answers"] == false);
         let before = looks.load(Ordering::Relaxed);
         until("and the list stays", || looks.load(Ordering::Relaxed) > before + 100);
-        // Another server at the same address, which knows nothing: as Nacos after a restart.
+        // An empty server at the same address, like Nacos after a restart.
         let empty = Server::begin_on(old.http_port(), &[]);
         until("the bridge sees it", || bridge.status()["old"]["answers"] == true);
         until("the new side's instance is there again", || {
@@ -163,7 +163,7 @@ fn a_restarted_bridge_finds_the_old_server_behind_a_repointed_name() {
     let (text, exit) = output(&mut process::command(&name, &new, &arguments));
     assert!(exit == 2 && text.contains("is the new server itself"), "{text}");
 
-    // What an earlier run has stored, when the name still led to the old server.
+    // Stores the state of an earlier run, when the name still resolved to the old server.
     drop(Bridge::start_with(&old.address(), &new, &arguments));
     let _bridge = Bridge::start_with(&name, &new, &arguments);
     let _publishers = [publisher(&old, "split", 1), publisher(&new, "split", 2)];

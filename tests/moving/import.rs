@@ -49,7 +49,7 @@ fn ten_thousand_configs_come_and_come_once() {
     assert!(text.contains(&format!("configs: {CONFIGS} new")) && exit == 0, "{text}");
     assert_eq!(count(&new, "dev"), 0, "a dry run writes nothing");
 
-    // Killed in the middle, it goes on where it was.
+    // An import that is killed midway resumes where it stopped.
     let mut first = command(&old.address(), &new).stdout(Stdio::null()).spawn().expect("import");
     until("some configs have come", || count(&new, "dev") > 100);
     first.kill().and_then(|()| first.wait()).expect("kill the import");

@@ -8,7 +8,7 @@ use std::process::Command;
 
 const INSTANCE: &str = "/v1/ns/instance";
 
-/// So that an instance outlasts the test without heartbeats.
+/// Long timeouts, so that an instance outlasts the test without heartbeats.
 const LONG_TTL: (&str, &str) = (
     "metadata",
     r#"{"preserved.heart.beat.timeout":"900000","preserved.ip.delete.timeout":"900000"}"#,
@@ -190,7 +190,8 @@ fn metadata_up_to_the_limit_is_copied() {
     let bridge = Bridge::start(&old.address(), &new);
     let ttl =
         json!({"preserved.heart.beat.timeout": "900000", "preserved.ip.delete.timeout": "900000"});
-    // The first has room for the mark alone. The second has no key that the bridge replaces.
+    // The first has room only for the bridge's marker. The second has no key that the bridge
+    // replaces.
     let mut metadata = [ttl, json!({})];
     metadata[0]["k"] = "x".repeat(950).into();
     metadata[1]["k"] = "x".repeat(1_023).into();

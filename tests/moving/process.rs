@@ -1,4 +1,4 @@
-//! A bridge as a process, and a proxy that stands for an address.
+//! A bridge process, and a TCP proxy that provides a switchable address.
 
 use crate::moving::support::{output, until};
 use nacre_testkit::server::{Server, binary};
@@ -108,13 +108,13 @@ impl Drop for Bridge {
     }
 }
 
-/// An address that leads to one server and later to another one, as one that is taken over.
+/// A TCP proxy whose target server can be switched, like an address that is taken over.
 pub struct Address {
     port: u16,
     pub leads_to: Arc<AtomicU16>,
 }
 
-/// Bytes that the proxy replaces by as many others, in both directions.
+/// Same-length byte replacements that the proxy applies in both directions.
 type Replacements = &'static [(&'static [u8], &'static [u8])];
 
 impl Address {
@@ -122,7 +122,7 @@ impl Address {
         Self::replacing(server, &[])
     }
 
-    /// Behind this address a server looks like Nacos 2.x: no path of 3.x, and no cluster id.
+    /// Makes a server look like Nacos 2.x: no 3.x paths, and no cluster ID.
     pub fn as_2_x(server: &Server) -> Self {
         Self::replacing(
             server,

@@ -1,8 +1,9 @@
-//! Servers of other versions that only answer: what real ones answered to an import, request by
-//! request. It shows that each version is read, and what is asked of a server that is not ours.
+//! Mock servers that replay the responses of real Nacos versions to an import. The tests show that
+//! each version can be imported, and which requests a Nacos server receives.
 //!
-//! All of them had the same: in the namespace `dev` a config with former versions and a beta, three
-//! more in the default one, a service with two persistent instances, and a user with a right.
+//! All recordings have the same data: a config with history and a beta in the namespace `dev`,
+//! three more in the default namespace, a service with two persistent instances, and a user with
+//! one permission.
 
 use crate::moving::support::{administrator, data, get, import, post, request};
 use nacre_testkit::http::mock::{MockRequest, MockServer};
@@ -14,7 +15,7 @@ use std::sync::mpsc;
 struct Recorded {
     method: &'static str,
     path: &'static str,
-    /// The parameters that tell this answer from others of the same path.
+    /// The parameters that distinguish this response from others for the same path.
     pairs: Vec<&'static str>,
     status: u16,
     body: String,
@@ -35,17 +36,17 @@ fn read(recording: &'static str) -> Vec<Recorded> {
     recording.lines().map(one).collect()
 }
 
-/// Requests without an answer that are noted; the first one is enough to know.
+/// The maximum number of unmatched requests to record; the first is enough to fail a test.
 const UNKNOWN_MAX: usize = 16;
 
 pub struct Old {
     pub address: String,
-    /// Requests that nobody has recorded an answer for.
+    /// Requests without a recorded response.
     pub unknown: mpsc::Receiver<String>,
 }
 
 impl Old {
-    /// Answers on a port of its own until the test ends.
+    /// Serves the recording on a free port until the test ends.
     pub fn start(recording: &'static str) -> Self {
         let recorded = read(recording);
         let (note, unknown) = mpsc::sync_channel(UNKNOWN_MAX);
@@ -60,7 +61,7 @@ impl Old {
     }
 }
 
-/// The recorded answer that has most in common with the request.
+/// The recorded response that best matches the request.
 fn answer(recorded: &[Recorded], request: &MockRequest) -> Option<(u16, String)> {
     let authorized = request.header("authorization") == Some("Bearer token-1");
     let target = request.target.strip_prefix("/nacos")?.replace("%40", "@");
@@ -72,7 +73,7 @@ fn answer(recorded: &[Recorded], request: &MockRequest) -> Option<(u16, String)>
     {
         return Some((403, r#"{"status":403,"message":"unknown user!"}"#.to_owned()));
     }
-    // As if the contents of more configs were too many bytes for one answer.
+    // Simulates a page whose contents exceed the response size limit.
     if path == "/v1/cs/configs" && given.contains(&"pageSize=200") {
         return Some((400, "the contents of this page are too large".to_owned()));
     }
@@ -112,7 +113,7 @@ fn everything_comes(version: &str, recording: &'static str) {
     assert!(text.contains("copied: 4 configs, 1 beta releases"), "{text}");
     assert!(text.contains("settings: 1 equal, 0 differ, 0 missing"), "{text}");
 
-    // The user has the password and the right from there, and no other right.
+    // The user keeps the password and the permission, and gains no others.
     let user = [("username", "shop"), ("password", "shop1")];
     post(&new, "/v1/auth/users/login", &user);
     let config = [("dataId", "limits"), ("groupName", "G"), ("namespaceId", "dev")];

@@ -11,12 +11,12 @@ pub fn request(server: &Server, method: &str, path: &str) -> Request {
     http::request(server, method, &format!("/nacos{path}"))
 }
 
-/// GET; the body of an answer with status 200.
+/// Sends a GET and returns the body if the status is 200.
 pub fn get(server: &Server, path: &str, pairs: &[(&str, &str)]) -> Option<String> {
     request(server, "GET", path).query(pairs).try_send().ok()?.ok_text()
 }
 
-/// GET; the data of an answer of 3.x.
+/// Sends a GET and returns the `data` field of a 3.x response.
 pub fn data(server: &Server, path: &str, pairs: &[(&str, &str)]) -> Value {
     let text = get(server, path, pairs).unwrap_or_default();
     let mut value: Value = serde_json::from_str(&text).unwrap_or_default();
@@ -58,7 +58,7 @@ pub fn remove(server: &Server, data_id: &str) {
     delete(server, "/v3/admin/cs/config", &[("dataId", data_id), ("groupName", "G")]);
 }
 
-/// The configs of a namespace.
+/// The number of configs in a namespace.
 pub fn count(server: &Server, namespace: &str) -> u64 {
     let pairs = [("namespaceId", namespace), ("pageNo", "1"), ("pageSize", "1")];
     data(server, "/v3/admin/cs/config/list", &pairs)["totalCount"].as_u64().unwrap_or(0)
@@ -73,19 +73,19 @@ pub fn command(source: &str, target: &Server) -> Command {
     command
 }
 
-/// Runs an import: its output, both kinds, and exit code.
+/// Runs an import. Returns its stdout and stderr combined, and its exit code.
 pub fn import(source: &str, target: &Server, more: &[&str]) -> (String, i32) {
     output(command(source, target).args(more))
 }
 
-/// Runs a command: its output, both kinds, and exit code.
+/// Runs a command. Returns its stdout and stderr combined, and its exit code.
 pub fn output(command: &mut Command) -> (String, i32) {
     let Output { status, stdout, stderr } = command.output().expect("run a command");
     let text = [stdout, stderr].map(|text| String::from_utf8_lossy(&text).into_owned()).concat();
     (text, status.code().expect("an exit code"))
 }
 
-/// Makes the administrator of a node. Returns a file with the password.
+/// Creates a node's administrator. Returns the path of a file with the password.
 pub fn administrator(server: &Server) -> String {
     let made = Command::new(binary())
         .args(["user", "admin", "--generate", "--data"])
