@@ -80,7 +80,7 @@ impl Cluster {
         response.unwrap_or_else(|error| panic!("{method} {path} {fields:?}: {error}"))
     }
 
-    /// The fields of a judge's `connect` operations.
+    /// The fields of a driver's `connect` operations.
     fn login(&self, node: usize, user: &str) -> Value {
         json!({"server": self.addresses[node], "username": user, "password": PASSWORD})
     }

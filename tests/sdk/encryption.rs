@@ -1,5 +1,4 @@
-//! Encrypted configs between a Java client with an encryption plugin and the HTTP API: what the one
-//! writes, the other reads.
+//! Encrypted configs round-trip between the HTTP API and a Java client with an encryption plugin.
 
 use std::fs;
 use std::path::Path;
@@ -35,7 +34,7 @@ fn plugin() -> Directory {
     made
 }
 
-/// The body of an answer about the config.
+/// Sends a request for the config and returns the response body.
 fn over_http(server: &Server, method: &str, more: &str) -> String {
     let path = format!("/nacos/v1/cs/configs?dataId={DATA_ID}&group={GROUP}{more}");
     send(server, method, &path).text().to_owned()
@@ -63,7 +62,7 @@ fn what_http_writes_java_reads_and_the_other_way_round() {
     assert_eq!(over_http(&server, "GET", ""), other);
     assert_ne!(without.get(DATA_ID).as_deref(), Some(&*other), "it is stored encrypted");
 
-    // Who has no plugin writes and reads plain text, as on every Nacos without one.
+    // A client without the plugin writes and reads plaintext, as with a Nacos server without one.
     without.publish(DATA_ID, SECRET);
     assert_eq!(without.get(DATA_ID).as_deref(), Some(SECRET));
     assert_eq!(over_http(&server, "GET", ""), SECRET);

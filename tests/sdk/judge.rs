@@ -18,13 +18,13 @@ use nacre_testkit::server::{Directory, Server};
 
 pub use config::GROUP;
 
-/// Longest wait for any answer or push. The slowest is to restore state after a restart: Java
-/// checks every 3 s, Python every 30 s, and clients back off while the server is down. On a busy
-/// machine a JVM takes seconds to start.
+/// The timeout for any response or push. Recovery after a restart is slowest: Java checks every 3
+/// s, Python every 30 s, and clients back off while the server is down. On a busy machine a JVM
+/// takes seconds to start.
 const PATIENCE: Duration = Duration::from_secs(100);
 /// Polling interval where no push can be waited for.
 const ASK_AGAIN: Duration = Duration::from_millis(50);
-/// Lines that a judge may send ahead of its test; after that it blocks, as on a full pipe.
+/// The number of lines buffered from a driver; beyond it the driver blocks, as on a full pipe.
 const LINES_MAX: usize = 4096;
 
 /// An instance as a test registers it and a client sees it: `ip:port` and the metadata.
@@ -94,7 +94,7 @@ pub fn is_rust(sdk: &str) -> bool {
     sdk.contains("rust")
 }
 
-/// The directory of a judge that was built.
+/// The directory of an SDK's built driver.
 pub fn prepared(sdk: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("target/sdk").join(sdk)
 }
@@ -118,7 +118,7 @@ impl Judge {
         judge
     }
 
-    /// The same with a login.
+    /// Starts the SDK and connects it to `server` with credentials.
     pub fn connect_as(sdk: &str, server: &Server, username: &str, password: &str) -> Self {
         let mut judge = Self::start(sdk);
         judge.join(server, username, password);
@@ -137,7 +137,7 @@ impl Judge {
         Self::start_with(sdk, &[])
     }
 
-    /// The same with further environment variables.
+    /// Starts the SDK's process with extra environment variables, without connecting it.
     pub fn start_with(sdk: &str, environment: &[(String, String)]) -> Self {
         Self::launch(sdk, Command::new(prepared(sdk).join("run")), environment)
     }
@@ -173,7 +173,7 @@ impl Judge {
         Self { sdk: sdk.to_owned(), child, stdin, lines, pushes: VecDeque::new(), next_id: 1, home }
     }
 
-    /// Carries out `op` and returns the SDK's answer.
+    /// Executes `op` and returns the SDK's result.
     pub fn call(&mut self, op: &str, mut request: Value) -> Result<Value, String> {
         let id = self.next_id;
         self.next_id += 1;
@@ -198,7 +198,7 @@ impl Judge {
         }
     }
 
-    /// Carries out `op`, which must succeed.
+    /// Executes `op`, which must succeed.
     pub fn must(&mut self, op: &str, request: Value) -> Value {
         let asked = request.to_string();
         self.call(op, request).unwrap_or_else(|error| {
@@ -210,7 +210,7 @@ impl Judge {
         self.must("register", addressed(service, instance));
     }
 
-    /// The same; returns the reason if the SDK reports a refusal.
+    /// Registers an instance. Returns the SDK's error if it is rejected.
     pub fn try_register(&mut self, service: &str, instance: &Instance) -> Result<(), String> {
         self.call("register", addressed(service, instance)).map(drop)
     }
@@ -257,7 +257,7 @@ impl Judge {
         hosts(&self.must("select", about(service)))
     }
 
-    /// Queries until the SDK finds exactly `wanted`. A failed query is repeated.
+    /// Queries until the SDK finds exactly `expected`. A failed query is retried.
     pub fn query_until(&mut self, service: &str, wanted: &Instances) {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -283,7 +283,7 @@ impl Judge {
         }
     }
 
-    /// Waits until the SDK's listener of `service` gets exactly `wanted`. Earlier lists are
+    /// Waits until the SDK's listener of `service` receives exactly `expected`. Earlier lists are
     /// dropped, so a later wait sees only later ones.
     pub fn told(&mut self, service: &str, wanted: &Instances) {
         let what = format!("{wanted:?} of {service}");
@@ -316,7 +316,7 @@ impl Judge {
         self.wait_told(&what, read, &Some(healthy));
     }
 
-    /// Waits until a push, as read by `read` (`None`: another kind of push), equals `wanted`.
+    /// Waits until a push, as parsed by `read` (`None`: another kind of push), equals `expected`.
     fn wait_told<T: PartialEq + Debug>(
         &mut self,
         what: &str,
@@ -379,7 +379,7 @@ impl Drop for Judge {
     }
 }
 
-/// Forwards a judge's lines until the judge ends or the receiver is gone.
+/// Forwards a driver's lines until it exits or the receiver is dropped.
 fn forward(stdout: impl BufRead, sender: &SyncSender<Value>) {
     for line in stdout.lines().map_while(Result::ok) {
         let value = serde_json::from_str(&line).unwrap_or_else(|_| json!({"noise": line}));

@@ -1,5 +1,5 @@
 //! nacos-maintainer-client: calls every method of its config, naming and core services and checks
-//! the answers.
+//! the responses.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -9,10 +9,10 @@ use serde_json::json;
 
 use nacre_testkit::server::{Directory, Server};
 
-/// Limit of a run in seconds, for `timeout`: it needs a few, and only a run that hangs gets there.
+/// The time limit of a run in seconds, for `timeout`. A run needs only a few unless it hangs.
 const SECONDS_MAX: &str = "120";
 
-/// Every method is called and gives the right answer.
+/// Calls every method and checks its result.
 pub fn every_method_works(sdk: &str) {
     let server = Server::start();
     let service = ServiceName::public("judged");

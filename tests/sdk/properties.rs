@@ -7,7 +7,7 @@ use serde_json::json;
 use crate::sdk::judge::{Instance, Instances, Judge, set};
 use nacre_testkit::server::Server;
 
-/// Tries of [`queries_right_after_subscribe`]: one in two or three hung.
+/// Attempts of [`queries_right_after_subscribe`]; the hang occurred in one of two or three.
 const STARTS: u32 = 8;
 /// The calls in one round of [`calls_within_a_millisecond`], and how long to try for a round that
 /// other tests do not disturb.
@@ -84,8 +84,8 @@ pub fn is_told_of_add_change_and_removal(sdk: &str) {
     consumer.told("orders", &Instances::new());
 }
 
-/// A call made right after a subscription is answered. The Python binding of the Rust SDK hangs,
-/// more often than not, when a push arrives during the call; so there are several tries.
+/// A call right after a subscription gets a response. The Python binding of the Rust SDK usually
+/// hangs when a push arrives during the call, so there are several attempts.
 pub fn queries_right_after_subscribe(sdk: &str) {
     let server = Server::start();
     let mut provider = Judge::connect(sdk, &server);
@@ -145,9 +145,10 @@ pub fn redoes_after_restart(sdk: &str) {
     redoes(sdk, |_| ());
 }
 
-/// The same, but the server stays down until the SDK has noticed. Python 2.0.11 needs that: it
-/// takes the 301 that every server answers to the HealthCheck of an unknown connection for success.
-/// So it misses a restart between two of its checks, 5 s apart, until the application's next call.
+/// Like [`redoes_after_restart`], but the server stays down until the SDK has noticed. Python
+/// 2.0.11 needs that: it treats the 301 that every server returns for the HealthCheck of an unknown
+/// connection as success. So it misses a restart between two of its checks, 5 s apart, until the
+/// application's next call.
 pub fn redoes_after_an_outage_it_noticed(sdk: &str) {
     redoes(sdk, Judge::notices_the_outage);
 }

@@ -14,18 +14,19 @@ const SHORT_S: u32 = 2;
 const RENEWED_S: u32 = 20;
 /// Lifetime of tokens that must not expire, in seconds.
 const LONG_S: u32 = 18_000;
-/// Between two tries of an SDK. More frequent ones would count as guessing and be slowed down.
+/// The retry interval. More frequent logins would be throttled as password guessing.
 const TRY_AGAIN: Duration = Duration::from_millis(250);
-/// Java checks every 5 s whether to log in again, Rust every 30 s. After a refusal Java waits 60 s.
+/// Java checks every 5 s whether to log in again, Rust every 30 s. After a rejection Java waits 60
+/// s.
 const RECOVERS_WITHIN: Duration = Duration::from_secs(100);
 
 const NAME: &str = "judge";
 const PASSWORD: &str = "the-judges-own";
 const RIGHT: &str = "role=worker&resource=public:*:*&action=rw";
 
-/// The SDK logs in, is refused without the permission, and works as soon as it has it. Then, on a
-/// server whose tokens expire soon, its password is changed and its token expires. Once the
-/// password is valid again, the SDK recovers by itself.
+/// The SDK logs in, is denied without the permission, and works as soon as it has it. Then, on a
+/// server with short-lived tokens, its password is changed and its token expires. Once the password
+/// is valid again, the SDK recovers by itself.
 pub fn logs_in_is_refused_and_recovers(sdk: &str) {
     let town_hall = TownHall::open(LONG_S);
     let mut judge = Judge::connect_as(sdk, &town_hall.server, NAME, PASSWORD);
@@ -44,8 +45,8 @@ pub fn logs_in_is_refused_and_recovers(sdk: &str) {
     town_hall.set_password("another-one");
     let wrong = r#"nacre_passwords_total{outcome="wrong"}"#;
     if sdk.starts_with("java") {
-        // After a refusal Java waits for a minute, so it gets no request until it has tried to log
-        // in.
+        // After a rejection Java waits a minute, so the test sends no request until Java has tried
+        // to log in.
         until(sdk, "logs in again", || town_hall.metric(wrong) > 0.0);
         town_hall.set_password(PASSWORD);
         let right = r#"nacre_passwords_total{outcome="right"}"#;
@@ -85,7 +86,7 @@ pub fn until(sdk: &str, what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
-/// A server that requires a login, and its administrator, who logs in for each request.
+/// A server that requires a login. The administrator logs in for each request.
 struct TownHall {
     server: Server,
 }

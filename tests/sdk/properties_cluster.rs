@@ -10,8 +10,8 @@ use nacre_testkit::nodes::Nodes;
 /// Longest time until an SDK works again after the node it used was killed.
 const MOVES_WITHIN: Duration = Duration::from_secs(60);
 
-/// One client provides a service and publishes a config, another one subscribes. Whichever node
-/// dies, the provider registers elsewhere, and the subscriber is told.
+/// One client provides a service and publishes a config; another subscribes. Whichever node dies,
+/// the provider registers elsewhere and the subscriber is notified.
 pub fn lives_through_the_end_of_each_node(sdk: &str) {
     let mut nodes = Nodes::start(3);
     let all: Vec<String> = nodes.nodes.iter().map(|node| node.address()).collect();

@@ -18,8 +18,8 @@ const ELSEWHERE: &str = "192.0.2.77";
 /// Rust checks every 60 s which listeners it has to send again.
 const LISTENS_WITHIN: Duration = Duration::from_secs(100);
 
-/// What the Rust SDK does not report to its users, on any server: the first content of a config
-/// that did not exist when they began to listen, and removals.
+/// Whether the SDK notifies listeners when a config is created or removed. The Rust SDK does not,
+/// on any server.
 fn tells_first_and_last(sdk: &str) -> bool {
     !is_rust(sdk)
 }
@@ -31,7 +31,7 @@ pub fn lives_and_outlives_a_crash(sdk: &str) {
     lives_on(sdk, Server::start());
 }
 
-/// Runs [`lives_and_outlives_a_crash`] on a given server.
+/// Runs [`works_before_and_after_a_crash`] on a given server.
 pub fn lives_on(sdk: &str, mut server: Server) {
     let mut clients = Clients {
         writer: Judge::connect_config(sdk, &server),
@@ -65,8 +65,8 @@ pub fn lives_on(sdk: &str, mut server: Server) {
     clients.live(&server, "second-life", 3);
 }
 
-/// When an operator asks for metrics, Java's clients send them. If none answers within the second,
-/// the request is repeated.
+/// Java clients send their metrics when an operator requests them. The request is repeated if none
+/// responds within a second.
 fn says_metrics(server: &Server, address: &str) {
     let path = format!("/nacos/v3/admin/cs/metrics/ip?ip={address}");
     let deadline = Instant::now() + LISTENS_WITHIN;
@@ -86,7 +86,7 @@ struct Clients {
 }
 
 impl Clients {
-    /// All operations on one config; its listener is the server's `listeners`th.
+    /// Runs all operations on one config. With its listener, the server has `listeners` in total.
     fn live(&mut self, server: &Server, data_id: &str, listeners: u64) {
         let Self { writer, listener, .. } = self;
         assert_eq!(writer.get(data_id), None);
@@ -229,8 +229,8 @@ fn until_idle(server: &Server, listener: &mut Judge) {
     listener.wait_listen_idle();
 }
 
-/// Our own client at another address: it sees the formal content during a beta, and publishes betas
-/// for SDKs that have no call for it.
+/// A wire client with another address: it sees the formal content during a beta, and publishes
+/// betas for SDKs that cannot.
 struct Elsewhere(Client);
 
 fn elsewhere(server: &Server) -> Elsewhere {

@@ -1,6 +1,6 @@
-//! Properties that must hold for SDKs of the HTTP generation. Each function is one test with its
-//! own server. Times are Nacos': unhealthy after 15 s without a heartbeat, removed after 30 s.
-//! Lists in these tests never become empty: npm hides an empty list from its users.
+//! Properties that must hold for HTTP-based SDKs. Each function is one test with its own server.
+//! Timeouts are Nacos': unhealthy after 15 s without a heartbeat, removed after 30 s. Lists in
+//! these tests never become empty, because npm hides an empty list from its users.
 
 use std::time::{Duration, Instant};
 
@@ -13,7 +13,7 @@ use nacre_testkit::server::Server;
 
 /// A little more than twice the time after which an instance without heartbeats is unhealthy.
 const BEATING_FOR: Duration = Duration::from_secs(35);
-/// Nacos' times. The tolerance is just small enough to tell them apart.
+/// Nacos' timeouts. The tolerance is just small enough to distinguish them.
 const UNHEALTHY_AFTER: Duration = Duration::from_secs(15);
 const GONE_AFTER: Duration = Duration::from_secs(30);
 const LATE_MAX: Duration = Duration::from_secs(14);
@@ -88,8 +88,8 @@ pub fn stays_while_it_beats(sdk: &str) {
     }
 }
 
-/// A client that dies sends no more heartbeats: its instance becomes unhealthy and is then removed,
-/// after Nacos' times.
+/// A dead client sends no more heartbeats: its instance becomes unhealthy and is then removed,
+/// after Nacos' timeouts.
 pub fn leaves_when_it_falls_silent(sdk: &str) {
     let server = Server::start();
     let mut provider = Judge::connect(sdk, &server);

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::sdk::judge::{GROUP, Instance, Judge, is_rust, set};
 use nacre_testkit::server::Server;
 
-/// Kills without `NACRE_SDK_KILLS`. Most of the time for a kill is waiting, half a minute for
+/// The number of kills if `NACRE_SDK_KILLS` is unset. Each is mostly waiting: half a minute for
 /// Python.
 const KILLS: u32 = 2;
 /// Longest time from the server being ready to the last failed call: SDKs must have reconnected by

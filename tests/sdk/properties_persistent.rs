@@ -34,7 +34,7 @@ pub fn outlive_client_and_crash(sdk: &str) {
     consumer.told("orders", &set(&[&second]));
 }
 
-/// Instances of the second kind are refused in a service, with Nacos' message.
+/// A service rejects instances of the other kind (ephemeral or persistent), with Nacos' message.
 pub fn a_service_is_of_one_kind(sdk: &str) {
     let server = Server::start();
     let mut judge = Judge::connect(sdk, &server);
@@ -42,7 +42,7 @@ pub fn a_service_is_of_one_kind(sdk: &str) {
     judge.register_persistent("orders", &instance).expect("the first of its service");
     let refused = judge.try_register("orders", &instance).expect_err("of the other kind");
     assert!(refused.contains("is persistent service"), "{refused}");
-    // Java takes a refusal for a fault of the server and reconnects.
+    // Java treats a rejection as a server failure and reconnects.
     until(sdk, "is back after its refusal", || judge.try_register("payments", &instance).is_ok());
     // Its reconnect may begin only now, and then the request does not reach the server.
     let mut refused = String::new();
@@ -50,7 +50,7 @@ pub fn a_service_is_of_one_kind(sdk: &str) {
         refused = judge.register_persistent("payments", &instance).expect_err("of the other kind");
         !refused.contains("Client not connected")
     });
-    // Of an answer over HTTP Go reports only the status.
+    // Go reports only the status of an HTTP response.
     let told = refused.contains("is ephemeral service") || refused.ends_with("error code 400");
     assert!(told, "{refused}");
 }
@@ -145,7 +145,7 @@ pub fn metadata_written_later_overrides(sdk: &str) {
     }
 }
 
-/// Checks as often as the bounds of the switches allow.
+/// Sets the shortest check interval that the switches allow.
 fn check_quickly(server: &Server) {
     for switched in ["tcpHealthParams", "httpHealthParams"] {
         switch(server, switched, "%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D");

@@ -1,4 +1,4 @@
-//! SDKs that speak TLS, on a server that lets nobody in without a certificate.
+//! SDKs that use TLS, on a server that requires client certificates.
 
 use crate::sdk::judge::{Instance, Judge, set};
 use nacre_testkit::certificates::{Certificates, borrowed};
@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 /// Longest time until an SDK works again after a crash of the server.
 const RECONNECTS_WITHIN: Duration = Duration::from_secs(60);
 
-/// How each SDK is told to speak TLS: Java by system properties, whose files need `file:` before
-/// them, Go by variables.
+/// Enables TLS in each SDK: system properties for Java, whose paths need a `file:` prefix, and
+/// environment variables for Go.
 fn environment(certificates: &Certificates) -> Vec<(String, String)> {
     let settings = [
         ("enable", "true".to_owned()),
@@ -30,7 +30,7 @@ fn environment(certificates: &Certificates) -> Vec<(String, String)> {
     of_go.chain([("JAVA_TOOL_OPTIONS".to_owned(), of_java)]).collect()
 }
 
-/// A client provides a service over TLS, and another one is told, also after a crash of the server.
+/// A client provides a service over TLS and a subscriber is notified, also after a server crash.
 pub fn speaks_tls(sdk: &str) {
     let certificates = Certificates::make();
     let mut server = Server::start_with(&borrowed(&certificates.mutual_grpc()));
@@ -47,7 +47,7 @@ pub fn speaks_tls(sdk: &str) {
     server.kill();
     server.start_again();
     consumer.query_until("orders", &set(&[&first]));
-    // That may be the list of the last run, so the provider need not be connected yet.
+    // That list may be from before the crash, so the provider may not be connected yet.
     let deadline = Instant::now() + RECONNECTS_WITHIN;
     while let Err(why) = provider.try_register("orders", &first) {
         assert!(Instant::now() < deadline, "{sdk} does not come back: {why}");

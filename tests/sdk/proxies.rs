@@ -1,4 +1,4 @@
-//! Clients behind nginx and Envoy, configured as `tuning/proxies` has it.
+//! Clients behind nginx and Envoy, with the configurations in `tuning/proxies`.
 
 use crate::sdk::judge::{Instance, Judge, set};
 use nacre_testkit::prepared::{has_sdk, is_here, run};
@@ -11,13 +11,13 @@ use std::time::{Duration, Instant};
 
 const SDK: &str = "go-2.3.2";
 
-/// Ends a test whose proxy does not start.
+/// The time limit for the proxy to start.
 const START_TIMEOUT: Duration = nacre_testkit::wait::WAIT;
 
 /// A running proxy; killed when dropped.
 struct Proxy {
     child: Child,
-    /// For SDKs; their port for gRPC is 1000 above.
+    /// The HTTP port for SDKs; their gRPC port is 1000 higher.
     port: u16,
     /// For generated clients.
     typed: u16,
@@ -25,8 +25,9 @@ struct Proxy {
 }
 
 impl Proxy {
-    /// Starts the proxy with a file of `tuning/proxies`, but for its addresses: `place` says how it
-    /// spells them. `command` is given the new file and its directory.
+    /// Starts the proxy with a file of `tuning/proxies`, with its addresses replaced.
+    /// `format_address` formats an address in the file's syntax. `command` receives the new file
+    /// and its directory.
     fn start(
         file: &str,
         place: impl Fn(&str, u16) -> String,
@@ -89,7 +90,7 @@ impl Drop for Proxy {
     }
 }
 
-/// SDKs are told of each other, and that one is gone; a generated client keeps a lease.
+/// SDKs are notified of registrations and disconnects; a generated client keeps a lease.
 fn serves(proxy: &Proxy) {
     let (mut provider, mut consumer) = (proxy.client(), proxy.client());
     consumer.subscribe("orders");

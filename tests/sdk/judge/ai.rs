@@ -53,7 +53,7 @@ impl Judge {
         last.expect("an accepted result")
     }
 
-    /// Waits until a listener gets a value that has `wanted` at a JSON pointer.
+    /// Waits until a listener receives a value that has `expected` at a JSON pointer.
     pub fn ai_notified(&mut self, pointer: &str, wanted: Value) {
         let read = |event: &Value| (event["event"] == "ai").then(|| event["value"].clone());
         let read = |event: &Value| read(event)?.pointer(pointer).cloned();

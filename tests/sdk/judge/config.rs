@@ -19,7 +19,7 @@ impl Judge {
         judge
     }
 
-    /// The same for a Java SDK, with the classes of a plugin.
+    /// Starts a Java SDK and its config client with the classes of a plugin.
     pub fn connect_config_with_plugin(sdk: &str, server: &Server, classes: &Path) -> Self {
         let mut judge = Self::start_with_classes(sdk, classes);
         judge.must("connect_config", json!({"server": server.address()}));
@@ -36,13 +36,13 @@ impl Judge {
         assert_eq!(published, true, "{} publishes {data_id}", self.sdk);
     }
 
-    /// The same, repeated until the SDK has reconnected to its server.
+    /// Publishes, retrying until the SDK has reconnected to its server.
     pub fn publish_at_last(&mut self, data_id: &str, content: &str) {
         self.until("publish", writing(data_id, content), &json!(true));
     }
 
-    /// Publishes if the current content has this `md5`; returns whether it did. A refusal is either
-    /// the SDK's false or the server's message; any other failure fails the test.
+    /// Publishes if the current content has this `md5`, and returns whether it did. A rejection is
+    /// either `false` from the SDK or the server's CAS message; any other failure fails the test.
     pub fn publish_after(&mut self, data_id: &str, md5: &str, content: &str) -> bool {
         let mut request = writing(data_id, content);
         request["cas_md5"] = md5.into();
