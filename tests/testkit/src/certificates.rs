@@ -9,7 +9,7 @@ const GRPC: &str = "nacos.remote.server.rpc.tls";
 pub struct Certificates(Directory);
 
 impl Certificates {
-    /// Makes an authority, and certificates by it for `localhost` and a client.
+    /// Generates a CA, and certificates signed by it for `localhost` and a client.
     pub fn make() -> Self {
         let home = Directory::new("tls");
         let made = Command::new(binary()).arg("tls").arg(home.path().join("made")).output();
@@ -32,7 +32,7 @@ impl Certificates {
         ])
     }
 
-    /// The same where clients must show a certificate.
+    /// The server's arguments for mutual TLS on the gRPC port.
     pub fn mutual_grpc(&self) -> Vec<String> {
         let more = defined(&[
             (format!("{GRPC}.mutualAuthEnable"), "true".to_owned()),
@@ -55,7 +55,7 @@ fn defined(settings: &[(String, String)]) -> Vec<String> {
     arguments.flatten().collect()
 }
 
-/// As [`crate::server::Server::start_with`] takes them.
+/// Borrows arguments in the form that [`crate::server::Server::start_with`] takes.
 pub fn borrowed(arguments: &[String]) -> Vec<&str> {
     arguments.iter().map(String::as_str).collect()
 }

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// Who the server runs as if the tests run as root, which database servers refuse.
+/// The user that runs the server if the tests run as root, which database servers do not allow.
 const NOBODY: u32 = 65_534;
 
 /// A second address of each server, which its certificate does not name.
@@ -20,11 +20,12 @@ pub const OTHER_ADDRESS: &str = "127.0.0.2";
 /// Where Debian keeps the commands of PostgreSQL, whatever its version.
 const POSTGRESQL: &str = "/usr/lib/postgresql";
 
-/// Names a folder with the programs of a MySQL server, which then takes the place of MariaDB.
+/// Names a directory with the programs of a MySQL server, which then replaces MariaDB.
 const MYSQL: &str = "NACRE_MYSQL";
 
-/// Its second protocol has one port for all servers, and its first start writes much: nothing here
-/// must outlive the machine. A test gives it a certificate when it is to have one.
+/// MySQL options. The X Protocol has a fixed port that servers would share, and initialization is
+/// write-heavy although no data has to survive a host crash. Tests that need a certificate supply
+/// one.
 const OF_MYSQL: [&str; 5] = [
     "--auto-generate-certs=OFF",
     "--loose-mysqlx=OFF",
@@ -54,8 +55,8 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// Starts a server with an empty database `nacos`. `None`: it is not installed, which is said,
-    /// and is a failure in CI.
+    /// Starts a server with an empty database `nacos`. Returns `None` and reports a skip if it is
+    /// not installed, which fails in CI.
     pub fn start(kind: Kind) -> Option<Self> {
         let needed: &[&str] = match kind {
             Kind::MariaDb if is_mysql() => &["mysqld", "mysql"],
@@ -68,7 +69,8 @@ impl Engine {
         }
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        // Below the system's temporary folder: others than root may not reach the build's.
+        // Uses the system's temporary directory, because non-root users may not be able to access
+        // the build's.
         let name = format!("nacre-database-{}-{number}", std::process::id());
         let home = std::env::temp_dir().join(name);
         fs::create_dir(&home).expect("make the server's directory");
@@ -95,7 +97,8 @@ impl Engine {
                 &[
                     "--no-defaults",
                     &format!("--datadir={data}"),
-                    // A server that starts removes what others keep in a shared one.
+                    // A starting server would delete other servers' files in a shared temporary
+                    // directory.
                     &format!("--tmpdir={}", self.home.display()),
                     "--auth-root-authentication-method=normal",
                     "--skip-test-db",
@@ -124,7 +127,7 @@ impl Engine {
         }
     }
 
-    /// Starts the server on its files and port, and waits until it answers.
+    /// Starts the server with its files and port, and waits until it responds.
     pub fn start_again(&mut self) {
         let (data, port) = (self.home.join("data").display().to_string(), self.port.to_string());
         let home = self.home.display().to_string();
@@ -139,7 +142,7 @@ impl Engine {
                     format!("--port={port}"),
                     format!("--bind-address=127.0.0.1,{OTHER_ADDRESS}"),
                     "--innodb-buffer-pool-size=16M".to_owned(),
-                    // What was committed survives the end of the process, not of the machine.
+                    // Commits survive a process crash, but not a host crash.
                     "--innodb-flush-log-at-trx-commit=2".to_owned(),
                 ],
             ),
@@ -158,7 +161,7 @@ impl Engine {
             if self.kind == Kind::MariaDb && is_mysql() { &OF_MYSQL } else { &[] };
         until("the database answers", || {
             let ended = |child: &mut Child| child.try_wait().expect("look at it").is_some();
-            // PostgreSQL refuses while processes of the one that was killed are still there.
+            // PostgreSQL fails to start while processes of the killed server remain.
             if self.child.as_mut().is_none_or(ended) {
                 let path = self.home.join("log");
                 let log = fs::File::options().create(true).append(true).open(path);
@@ -172,13 +175,13 @@ impl Engine {
         });
     }
 
-    /// Starts the server again with a certificate for 127.0.0.1. Returns the file of its authority.
+    /// Restarts the server with a certificate for 127.0.0.1. Returns the path of the CA file.
     pub fn encrypt(&mut self) -> String {
         let made = self.home.join("certificates");
         let output = Command::new(binary()).arg("tls").arg(&made).output();
         assert!(output.expect("run nacre tls").status.success());
         if is_root() {
-            // Whoever reads the key must own it.
+            // The key must be owned by the user that reads it.
             for file in [&made, &made.join("server.pem"), &made.join("server-key.pem")] {
                 chown(file, Some(NOBODY), Some(NOBODY)).expect("give it to the server");
             }
@@ -219,7 +222,7 @@ impl Engine {
         self.run_file("");
     }
 
-    /// Runs a file for this kind of database that users run; `""` is the one with all tables.
+    /// Runs a schema file shipped for this kind of database; `""` selects the full schema.
     pub fn run_file(&self, version: &str) {
         let folder = crate::paths::repository().join("src/sql/schema");
         let file = folder.join(format!("{}{version}.sql", self.platform()));
@@ -239,7 +242,7 @@ impl Engine {
         self.statements("nacos", statements).unwrap_or_else(|why| panic!("{statements}: {why}"))
     }
 
-    /// The same as the database's administrator, outside the tables.
+    /// Runs statements as the database's administrator, without selecting the `nacos` database.
     pub fn try_sql(&self, statements: &str) -> Result<Vec<String>, String> {
         self.statements("", statements)
     }

@@ -1,5 +1,5 @@
-//! A small gRPC server on the `h2` crate, for services that nacre asks: a function answers unary
-//! calls.
+//! A small gRPC server on the `h2` crate that mocks services which nacre calls. A function handles
+//! unary calls.
 
 use bytes::Bytes;
 use h2::server::SendResponse;
@@ -18,20 +18,20 @@ pub enum Reply {
     Message(Vec<u8>),
     /// A gRPC status other than 0.
     Status(u8),
-    /// Not at all: the service hangs.
+    /// No response: the service hangs.
     Never,
 }
 
 type Answer = dyn Fn(&str, &[u8]) -> Reply + Send + Sync;
 
-/// Ends with its connections when it is dropped.
+/// Closes its connections and stops when dropped.
 pub struct GrpcServer {
     stop: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl GrpcServer {
-    /// Listens on a port of this machine.
+    /// Listens on a loopback port.
     pub fn on_port(
         port: u16,
         answer: impl Fn(&str, &[u8]) -> Reply + Send + Sync + 'static,
@@ -46,7 +46,7 @@ impl GrpcServer {
         })
     }
 
-    /// Listens on a socket, in place of one that an earlier server has left.
+    /// Listens on a Unix socket, replacing a stale one.
     pub fn on_socket(
         path: &Path,
         answer: impl Fn(&str, &[u8]) -> Reply + Send + Sync + 'static,

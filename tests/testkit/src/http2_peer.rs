@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use nacre_transport::grpc::{Codec, Connection, Limits, PlainPath};
 use test_service::TestService;
 
-/// How often deadlines are looked at while nothing arrives.
+/// How often deadlines are checked while no input arrives.
 const REST: Duration = Duration::from_millis(20);
 
 fn limits() -> Limits {
@@ -43,7 +43,7 @@ struct Link {
     codec: Codec,
     connection: Connection,
     service: TestService,
-    /// Bytes that the socket has not been given yet.
+    /// Bytes not yet written to the socket.
     out: Vec<u8>,
 }
 
@@ -74,15 +74,14 @@ impl Link {
         }
         self.flush()?;
         self.connection.release(&mut self.codec);
-        // It fails if the peer is gone.
+        // Fails if the peer has disconnected.
         let _ = self.socket.shutdown(Shutdown::Write);
-        // Read what still arrives: otherwise the kernel answers it with a reset that overtakes our
-        // GOAWAY.
+        // Drains the input: otherwise the kernel responds with a reset that overtakes our GOAWAY.
         while matches!(self.socket.read(&mut input), Ok(bytes) if bytes > 0) {}
         Ok(())
     }
 
-    /// Handles input and deadlines, and answers. Returns whether the connection goes on.
+    /// Handles input and deadlines, and responds. Returns whether the connection stays open.
     fn turn(&mut self, input: &[u8]) -> bool {
         let now_ms = self.start.elapsed().as_millis() as u64;
         let Self { codec, connection, service, out, .. } = self;
@@ -95,7 +94,7 @@ impl Link {
         result.is_ok()
     }
 
-    /// Writes what the peer takes now.
+    /// Writes as much output as flow control allows.
     fn flush(&mut self) -> std::io::Result<()> {
         while !self.out.is_empty() {
             self.socket.write_all(&self.out)?;

@@ -14,7 +14,7 @@ pub struct Nodes {
     home: Directory,
     /// Further settings of all nodes.
     settings: Vec<String>,
-    /// What new nodes run.
+    /// The binary that new nodes run.
     binary: PathBuf,
 }
 
@@ -26,7 +26,7 @@ impl Nodes {
         nodes
     }
 
-    /// The same with further settings, as `key=value`.
+    /// Like [`Nodes::start`], with extra `key=value` settings.
     pub fn start_with(count: usize, settings: &[&str]) -> Self {
         let settings = settings.iter().map(|setting| (*setting).to_owned()).collect();
         let mut nodes = Self::begin_with(count, settings);
@@ -34,14 +34,14 @@ impl Nodes {
         nodes
     }
 
-    /// The same with another version of the server.
+    /// Like [`Nodes::start`], with another server binary.
     pub fn start_as(binary: PathBuf, count: usize) -> Self {
         let mut nodes = Self::begin_all(binary, count, Vec::new());
         nodes.nodes.iter_mut().for_each(Server::wait);
         nodes
     }
 
-    /// The same without waiting.
+    /// Starts a new cluster without waiting.
     pub fn begin(count: usize) -> Self {
         Self::begin_with(count, Vec::new())
     }
@@ -59,8 +59,8 @@ impl Nodes {
         all
     }
 
-    /// Starts a new cluster whose members are listed by an address server at this port, which gets
-    /// their list first.
+    /// Starts a new cluster whose members come from an address server at port `at`. `list` first
+    /// receives the member list.
     pub fn listed(count: usize, at: u16, list: impl FnOnce(String)) -> Self {
         let home = Directory::new("cluster");
         write_secret(&home, "a secret that all of them know");

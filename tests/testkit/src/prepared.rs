@@ -1,11 +1,11 @@
-//! What `prepare` has fetched: public tools, and judges of SDKs.
+//! Third-party tools and SDK drivers that the `prepare` scripts fetch.
 
 use crate::paths::repository;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-/// Limit of a tool in seconds, for `timeout`: each needs a few, and the browser's largest area ten
-/// minutes on a busy machine. Only one that hangs gets there.
+/// A tool's time limit in seconds, for `timeout`. Most need a few seconds; the largest browser
+/// suite needs ten minutes on a busy machine.
 pub const TOOL_SECONDS_MAX: &str = "1200";
 
 /// Whether `tool` can run here; builds it if necessary. If something is not installed, prints that
@@ -14,7 +14,7 @@ pub fn is_here(tool: &str) -> bool {
     prepare("tools", tool)
 }
 
-/// The same for the judge of an SDK.
+/// Whether the driver of an SDK can run here; see [`has_tool`].
 pub fn has_sdk(sdk: &str) -> bool {
     prepare("sdk", sdk)
 }

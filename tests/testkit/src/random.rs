@@ -13,7 +13,7 @@ impl Random {
         mix(self.0)
     }
 
-    /// Below `end`.
+    /// A random number in `0..end`.
     pub fn below(&mut self, end: u64) -> u64 {
         self.next_u64() % end
     }

@@ -23,7 +23,7 @@ const GRPC_PORT_OFFSET: u16 = 1000;
 /// reconnects to a port in that range while no server listens may connect to itself.
 const PORT_FIRST: u16 = 12_000;
 const PORT_LAST: u16 = 31_000;
-/// HTTP ports of one process. Every second one, since a node's port for other nodes follows its
+/// HTTP ports per process. Only every second port is used, because a node's peer port follows its
 /// gRPC port.
 const PORTS: u16 = GRPC_PORT_OFFSET / 2;
 /// Bound on a start or a stop. It only ends a test that would hang.
@@ -31,7 +31,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(90);
 /// Polling interval while the server starts or stops.
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
 
-/// Among the environment variables of a server: its `RLIMIT_DATA` in bytes.
+/// A variable in a server's environment that sets its `RLIMIT_DATA` in bytes.
 pub const DATA_LIMIT: &str = "TEST_RLIMIT_DATA";
 
 static NEXT_PORT: AtomicU16 = AtomicU16::new(0);
@@ -44,7 +44,7 @@ pub struct Server {
     home: Directory,
     arguments: Vec<String>,
     environment: Vec<(String, String)>,
-    /// What is started.
+    /// The binary to run.
     binary: PathBuf,
 }
 
@@ -54,12 +54,13 @@ impl Server {
         Self::start_with(&[])
     }
 
-    /// The same with further arguments, as `&["-D", "key=value"]`; restarts use them too.
+    /// Starts the server with extra arguments, such as `&["-D", "key=value"]`; restarts use them
+    /// too.
     pub fn start_with(arguments: &[&str]) -> Self {
         Self::start_in(Directory::new("server"), arguments, &[])
     }
 
-    /// The same in an existing directory, with further environment variables.
+    /// Starts the server in an existing directory, with extra environment variables.
     pub fn start_in(home: Directory, arguments: &[&str], environment: &[(&str, &str)]) -> Self {
         let arguments: Vec<String> = arguments.iter().map(|text| (*text).to_owned()).collect();
         let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
@@ -76,7 +77,7 @@ impl Server {
         Self::begin_as(binary(), http_port, arguments)
     }
 
-    /// The same with another version of the server.
+    /// Like [`Server::spawn_on`], with another server binary.
     pub fn begin_as(binary: PathBuf, http_port: u16, arguments: &[&str]) -> Self {
         let (home, environment) = (Directory::new("server"), Vec::new());
         let arguments: Vec<String> = arguments.iter().map(|text| (*text).to_owned()).collect();
@@ -84,13 +85,13 @@ impl Server {
         Self { child, http_port, home, arguments, environment, binary }
     }
 
-    /// The next start is without this setting.
+    /// Removes a setting for the next starts.
     pub fn leave_out(&mut self, key: &str) {
         let at = self.arguments.iter().position(|of| of.starts_with(key)).expect("a setting");
         self.arguments.drain(at - 1..=at);
     }
 
-    /// The next start is of this version.
+    /// Sets the binary for the next starts.
     pub fn replace_by(&mut self, binary: PathBuf) {
         self.binary = binary;
     }
@@ -125,7 +126,7 @@ impl Server {
         self.child = spawn(&self.binary, self.http_port, home, arguments, &self.environment);
     }
 
-    /// Sends SIGTERM, which begins the orderly stop, and does not wait for the end.
+    /// Sends SIGTERM, which begins a graceful shutdown, without waiting for the exit.
     pub fn ask_to_stop(&self) {
         let pid = self.child.id().to_string();
         let sent = Command::new("kill").args(["-TERM", &pid]).status().expect("run kill");
@@ -166,7 +167,7 @@ impl Server {
         self.memory("RssAnon:")
     }
 
-    /// The most that was resident since the start, in bytes.
+    /// Peak resident memory in bytes.
     pub fn peak_bytes(&self) -> u64 {
         self.memory("VmHWM:")
     }
@@ -237,7 +238,7 @@ impl Drop for Server {
     }
 }
 
-/// A directory under the build's temporary folder, removed with its last clone.
+/// A directory under the build's temporary directory, removed when its last clone is dropped.
 #[derive(Clone)]
 pub struct Directory(std::sync::Arc<Removed>);
 
@@ -309,8 +310,8 @@ fn spawn(
         .expect("start the server binary")
 }
 
-/// An HTTP port whose ports for gRPC and for other nodes are free as well. Each call moves on. No
-/// other test process gets it, so a server that was killed can start again on its ports.
+/// An HTTP port whose gRPC and peer ports are free as well. Each call returns a new one. No other
+/// test process gets it, so a killed server can restart on its ports.
 pub fn free_port() -> u16 {
     let first = own_ports();
     for _ in 0..PORTS {
@@ -353,9 +354,9 @@ fn own_ports() -> u16 {
     OWN.get_or_init(take).0
 }
 
-/// Whether the readiness path answers 200.
+/// Whether the readiness path returns 200.
 fn is_ready(http_port: u16) -> bool {
-    // This path works with any context path, and when old paths are switched off.
+    // This path works with any context path, and when legacy paths are disabled.
     let path = "/v3/console/health/readiness";
     get_text(http_port, path).is_some()
 }

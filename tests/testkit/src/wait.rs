@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 /// Bound on a wait. It only ends a test that would hang, and is generous, since all tests share the
 /// machine.
 pub const WAIT: Duration = Duration::from_secs(90);
-/// Between two looks.
+/// The delay between two checks of a condition.
 pub const LOOK_AGAIN: Duration = Duration::from_millis(10);
 
-/// Waits until something holds. Returns how long that took.
+/// Waits until a condition holds. Returns how long that took.
 pub fn until(what: &str, mut holds: impl FnMut() -> bool) -> Duration {
     let began = Instant::now();
     while !holds() {

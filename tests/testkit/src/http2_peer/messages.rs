@@ -36,7 +36,7 @@ pub struct SimpleRequest {
     pub expect_compressed: Option<BoolValue>,
 }
 
-/// Also what a stream of responses consists of.
+/// A unary response, or one message of a response stream.
 #[derive(Clone, PartialEq, Message)]
 pub struct Response {
     #[prost(message, tag = "1")]

@@ -28,7 +28,7 @@ const METHODS: [(&str, Method); 5] = [
     ("FullDuplexCall", Method { id: DUPLEX, kind: Kind::Bidi }),
 ];
 
-/// Metadata that a response repeats, in its head and in its trailers.
+/// Metadata that a response echoes, in its headers and in its trailers.
 const ECHOED_INITIAL: &[u8] = b"x-grpc-test-echo-initial";
 const ECHOED_TRAILING: &[u8] = b"x-grpc-test-echo-trailing-bin";
 
@@ -41,9 +41,9 @@ enum Answer {
 
 #[derive(Default)]
 struct Call {
-    /// Head and trailers of the response as header blocks, if they are not the usual ones.
+    /// The response's headers and trailers as header blocks, if they differ from the defaults.
     own: Option<(Vec<u8>, Vec<u8>)>,
-    /// Sum of the payloads that a stream has brought.
+    /// The total payload size received on the stream.
     payload_bytes: usize,
 }
 
@@ -52,7 +52,7 @@ struct Call {
 pub struct TestService {
     calls: HashMap<u32, Call>,
     answers: Vec<(u32, Answer)>,
-    /// The message that comes next was compressed.
+    /// Whether the next message was compressed.
     is_compressed: bool,
 }
 
@@ -77,7 +77,7 @@ impl Service for TestService {
                 _ => {}
             }
         }
-        // Whether a stream's messages are compressed is asked for after its head has been sent.
+        // A stream's request asks for compression only after the response headers have been sent.
         let is_own = common != (head.len(), trailers.len()) || method.id == OUTPUT;
         let own = is_own.then_some((head, trailers));
         self.calls.insert(stream, Call { own, payload_bytes: 0 });
@@ -154,12 +154,12 @@ fn payload(size: i32, compressed: Option<BoolValue>, is_last: bool) -> Answer {
 
 /// The status that a request asks for.
 fn echoed(status: EchoStatus) -> Answer {
-    // The cases ask for no other.
+    // The interop cases request no other status.
     assert_eq!(status.code, Status::Unknown as i32);
     Answer::Fail(Status::Unknown, status.message)
 }
 
-/// Refuses a message that did not come as it says.
+/// Rejects a message whose compression differs from what it declares.
 fn compression(expected: Option<BoolValue>, is_compressed: bool) -> Option<Answer> {
     let is_wrong = expected.is_some_and(|expected| expected.value != is_compressed);
     let text = format!("the message came with compression: {is_compressed}");
@@ -206,7 +206,7 @@ impl TestService {
         Ok(compression(request.expect_compressed, is_compressed).into_iter().collect())
     }
 
-    /// Sends the answers to what has arrived.
+    /// Sends the pending replies.
     pub fn answer(&mut self, connection: &mut Connection, codec: &mut Codec, out: &mut Vec<u8>) {
         for (stream, answer) in std::mem::take(&mut self.answers) {
             let Some(call) = self.calls.get(&stream) else { continue };
