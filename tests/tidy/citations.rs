@@ -1,5 +1,5 @@
-//! What source and documents cite is there: pages, their sections and headings, and what documents
-//! link to.
+//! Checks that the pages, sections and headings cited in source and documents exist, as do link
+//! targets.
 //!
 //! A citation is the name of a page, then numbers of its sections (`naming.md` 6.2, 8 and 9 to 11)
 //! or a heading (`architecture.md`, "Time in wheels"). On the pages of docs/wire "section 4" is one
@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
-/// Where the pages are that are cited by their names alone.
+/// The directory of the pages that are cited by name alone.
 const PAGES: &str = "docs";
 
 /// Pages whose sections have numbers and cite each other.
@@ -18,11 +18,11 @@ const WIRE: &str = "docs/wire";
 
 const SKILL_FILE: &str = "SKILL.md";
 
-/// Endings of files that people write text in; scripts have none.
+/// Extensions of text files; scripts have none.
 const TEXTS: [&str; 11] =
     ["", "conf", "go", "java", "js", "md", "proto", "py", "rs", "service", "toml"];
 
-/// What can be cited of one page.
+/// The citable parts of one page.
 #[derive(Default)]
 struct Page {
     numbers: BTreeSet<String>,
@@ -49,13 +49,13 @@ impl Page {
     }
 }
 
-/// What a heading is linked by, as GitHub makes it.
+/// The anchor of a heading, as GitHub generates it.
 fn anchor(heading: &str) -> String {
     let kept = |c: &char| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_');
     heading.to_lowercase().chars().filter(kept).map(|c| if c == ' ' { '-' } else { c }).collect()
 }
 
-/// A section's number in front of a text, and what comes after it.
+/// Splits a leading section number from the rest of a text.
 fn number(text: &str) -> Option<(&str, &str)> {
     let is_number = |c: char| c.is_ascii_digit() || c == '.';
     let end = text.find(|c| !is_number(c)).unwrap_or(text.len());
@@ -65,7 +65,7 @@ fn number(text: &str) -> Option<(&str, &str)> {
     is_whole.then_some((number, rest))
 }
 
-/// The numbers in front of a text: ` 4, 6.2 and 8 to 10`.
+/// The leading section numbers of a text, such as ` 4, 6.2 and 8 to 10`.
 fn numbers(text: &str) -> Vec<&str> {
     let mut found = Vec::new();
     let mut next = text.strip_prefix(' ').and_then(number);
@@ -77,7 +77,7 @@ fn numbers(text: &str) -> Vec<&str> {
     found
 }
 
-/// Text with its lines joined, and without the marks of comments: a citation may break anywhere.
+/// Joins lines and strips comment markers, because a citation may wrap anywhere.
 fn joined(path: &Path, text: &str) -> String {
     let is_page = path.extension().is_some_and(|extension| extension == "md");
     let marks: &[&str] = if is_page { &[] } else { &["//!", "///", "//", "#", "*"] };
@@ -91,7 +91,7 @@ fn joined(path: &Path, text: &str) -> String {
     out
 }
 
-/// A page's name in a text, and what follows it.
+/// Each page name in a text, with the text that follows it.
 fn cited(text: &str) -> impl Iterator<Item = (&str, &str)> {
     text.match_indices(".md").filter_map(|(at, ending)| {
         let (before, rest) = (&text[..at], &text[at + ending.len()..]);
@@ -99,7 +99,7 @@ fn cited(text: &str) -> impl Iterator<Item = (&str, &str)> {
         let start = before.trim_end_matches(is_name).len();
         let goes_on = rest.starts_with(|c: char| c.is_alphanumeric() || c == '_');
         let is_address = before[start..].starts_with("//");
-        // Targets of links are looked at as such.
+        // Link targets are checked separately.
         let is_target = before[..start].ends_with("](");
         let name = &text[start..at + ending.len()];
         let is_cited = start < at && !goes_on && !is_address && !is_target;
@@ -107,7 +107,7 @@ fn cited(text: &str) -> impl Iterator<Item = (&str, &str)> {
     })
 }
 
-/// `folder/../other` without the detour.
+/// Resolves `.` and `..` in a path.
 fn plain(path: &Path) -> PathBuf {
     let mut out = PathBuf::new();
     for part in path.components() {
@@ -120,7 +120,7 @@ fn plain(path: &Path) -> PathBuf {
     out
 }
 
-/// Every text of the repository, by its path from the root.
+/// Every text file of the repository, by its path from the root.
 struct Texts(BTreeMap<PathBuf, String>);
 
 impl Texts {
@@ -154,8 +154,8 @@ impl Texts {
     }
 }
 
-/// The page that a name stands for in a file: beside it, below the root, or among the documents.
-/// Only the pages of docs/wire have numbered sections, so a citation with a number prefers them.
+/// Resolves a page name cited in a file: next to the file, from the root, or in `docs`. Only the
+/// pages of docs/wire have numbered sections, so a citation with a number prefers them.
 fn find<'p>(
     pages: &'p BTreeMap<&Path, Page>,
     citing: &Path,
@@ -170,7 +170,7 @@ fn find<'p>(
     numbered.or_else(|| at(&beside)).or_else(|| at(Path::new(name))).or_else(among)
 }
 
-/// What is cited behind a page's name and is not on the page.
+/// The sections and heading cited after a page's name that the page lacks.
 fn missing(page: &Page, rest: &str) -> Vec<String> {
     let sections = numbers(rest).into_iter().filter(|number| !page.numbers.contains(*number));
     let heading = rest.strip_prefix(", \"").and_then(|rest| rest.split_once('"'));

@@ -4,7 +4,7 @@
 use super::{Source, sources, verdict};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Files and folders right below a crate's root. Each may import only those before it.
+/// The top-level modules of each crate. Each may import only those before it.
 const LAYERS: &[(&str, &[&str])] = &[
     (
         "shards/src",
@@ -63,7 +63,7 @@ fn crates(sources: &[Source]) -> Vec<&str> {
     roots.filter(|root| root.starts_with("src") || root.starts_with("shards")).collect()
 }
 
-/// Files that may import each other in a circle.
+/// The maximum number of files in an import cycle.
 const CIRCLE_FILES_MAX: usize = 6;
 
 type Path = Vec<String>;
@@ -134,7 +134,7 @@ fn paths(module: &Path, text: &str) -> Vec<Path> {
     found
 }
 
-/// The files of a crate that ship, by module path.
+/// The non-test files of a crate, by module path.
 fn modules(root: &str, sources: &[Source]) -> BTreeMap<Path, String> {
     let inner: Vec<_> =
         crates(sources).into_iter().filter(|it| it.starts_with(&format!("{root}/"))).collect();

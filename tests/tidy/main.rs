@@ -1,5 +1,5 @@
-//! What clippy cannot check: who may know whom, how long things may grow, a README in each room,
-//! and that what is cited exists.
+//! Rules that clippy cannot check: dependencies between modules, size limits, a README in each
+//! directory, and valid citations.
 
 mod citations;
 mod imports;
@@ -14,11 +14,11 @@ const LINE_COLUMNS_MAX: usize = 100;
 const FILE_LINES_MAX: usize = 800;
 const FUNCTION_LINES_MAX: usize = 70;
 
-/// Long functions that were there when the rule came, or that read better whole. They may shrink,
-/// never grow; a new entry needs a reason.
+/// Long functions that predate the rule or read better unsplit. They may shrink but never grow; a
+/// new entry needs a reason.
 const FUNCTION_EXCEPTIONS: &[(&str, &str, usize, &str)] = &[];
 
-/// Where `unsafe` may stand; each block says why it holds (clippy checks the comment).
+/// Where `unsafe` is allowed. Each block needs a safety comment, which clippy checks.
 const UNSAFE_HOMES: &[&str] = &[
     "src/runtime/engine",
     "src/startup",
@@ -29,7 +29,7 @@ const UNSAFE_HOMES: &[&str] = &[
     "bench/src/bin/bare_echo.rs",
 ];
 
-/// Rooms that carry bytes know no word of the Nacos wire.
+/// Transport modules, which must not refer to the Nacos protocol.
 const NO_NACOS_WORD: &[&str] = &[
     "src/runtime/engine",
     "src/transport/http2",
@@ -38,7 +38,7 @@ const NO_NACOS_WORD: &[&str] = &[
     "src/runtime/channels",
 ];
 
-/// The heart has no hands.
+/// `shards` does no I/O, so it must not use these.
 const SHARDS_NEVER: &[&str] =
     &["Instant", "SystemTime", "std::thread", "async fn", "TcpStream", "std::fs", "println!"];
 
@@ -58,7 +58,7 @@ impl Source {
             || self.path.ends_with("tests.rs")
     }
 
-    /// The code above its own `mod tests`: what ships.
+    /// The non-test code: everything above the file's `mod tests`.
     fn shipped(&self) -> &str {
         match self.text.find("#[cfg(test)]\nmod tests {") {
             Some(at) => &self.text[..at],
@@ -271,7 +271,7 @@ fn every_room_says_what_belongs_in_it() {
 #[test]
 fn the_repository_speaks_of_the_project_alone() {
     let mut broken = Vec::new();
-    // Joined here so that this file does not trip over itself.
+    // Concatenated so that this file does not match itself.
     let banned = [["/root", "/"].concat(), ["/work", "/"].concat(), ["artifact", "ory"].concat()];
     for source in sources() {
         for (line, text) in source.text.lines().enumerate() {

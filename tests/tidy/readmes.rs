@@ -1,10 +1,11 @@
-//! The tables of files in README pages name files that are there, and stated versions are current.
+//! Checks that the file tables in READMEs name existing files, and that stated versions are
+//! current.
 
 use super::{root, verdict};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// All README pages of the folders that hold code.
+/// Collects all READMEs below a directory.
 fn pages(below: &Path, found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(below).expect("a folder").flatten() {
         let path = entry.path();
@@ -17,7 +18,7 @@ fn pages(below: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// The names in the first cells of the tables that list files or folders.
+/// The names in the first cells of the tables that list files or directories.
 fn listed(text: &str) -> Vec<String> {
     let mut found = Vec::new();
     let mut is_list = false;
@@ -35,8 +36,8 @@ fn listed(text: &str) -> Vec<String> {
     found
 }
 
-/// Whether a page is about this file or folder: it is beside the page, in the folder's sources, or
-/// the module that the folder belongs to. Endings may be left out.
+/// Whether a README's entry exists: next to the page, in its `src`, or as the module file of its
+/// directory. Extensions may be omitted.
 fn is_there(folder: &Path, name: &str) -> bool {
     let own = folder.with_extension("rs");
     own.file_name().is_some_and(|own| own == name) && own.exists()
