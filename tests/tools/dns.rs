@@ -1,5 +1,4 @@
-//! Services found by resolvers that know nothing of us: dig, Java, and the C libraries of Debian
-//! and Alpine.
+//! Service lookups by standard resolvers: dig, Java, and the C libraries of Debian and Alpine.
 
 use crate::tools::{is_here, run};
 use nacre_testkit::server::{Directory, Server, free_port};
@@ -8,16 +7,16 @@ use std::fs;
 use std::net::{TcpListener, UdpSocket};
 use std::time::{Duration, Instant};
 
-/// As `tests/tools/Lookup.java` and `lookup.c` are found.
+/// The directory of `Lookup.java` and `lookup.c`.
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools");
 
 /// Ends a test that would hang.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Instances of a service whose list is longer than a datagram.
+/// Enough instances that the response exceeds one datagram.
 const CROWD: usize = 150;
 
-/// Metadata of instances that live without beats as long as a test.
+/// Metadata that lets instances outlast the test without heartbeats.
 const KEPT: &str = "metadata=%7B%22preserved.heart.beat.timeout%22%3A%22600000%22%2C\
                     %22preserved.ip.delete.timeout%22%3A%22600000%22%7D";
 
@@ -49,7 +48,7 @@ impl Node {
     }
 }
 
-/// What a query says as soon as this holds for it: a registration needs a moment to get around.
+/// Repeats a query until its output satisfies `holds`: a registration takes a moment to propagate.
 fn until(mut ask: impl FnMut() -> String, holds: impl Fn(&str) -> bool) -> String {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -61,7 +60,7 @@ fn until(mut ask: impl FnMut() -> String, holds: impl Fn(&str) -> bool) -> Strin
     }
 }
 
-/// Lines in order: answers begin with any of them.
+/// Sorts the lines, because the order of records varies.
 fn sorted(said: &str) -> Vec<&str> {
     let mut lines: Vec<_> = said.lines().collect();
     lines.sort_unstable();
@@ -85,7 +84,7 @@ fn dig_finds_services_and_has_no_complaint() {
     let new = node.dig(&["nobody.nacos"]);
     assert!(new.contains("SERVFAIL") && new.contains("EDE: 14 (Not Ready)"), "{new}");
     assert!(node.dig(&["example.com"]).contains("status: REFUSED"));
-    // curl makes a request of each number.
+    // curl sends one request per number in the range.
     node.register("crowd", &format!("10.0.1.[1-{CROWD}]"));
     let all = format!("ANSWER: {CROWD},");
     let crowd = until(|| node.dig(&["crowd.nacos"]), |said| said.contains(&all));
@@ -116,8 +115,8 @@ fn java_asks_this_server_by_jndi() {
     }
 }
 
-/// The resolvers of C libraries ask port 53 alone, of a server in `/etc/resolv.conf`. The test sees
-/// a file of its own there, which only root may arrange.
+/// C library resolvers query only port 53 of a server in `/etc/resolv.conf`. The test mounts its
+/// own file there, which requires root.
 #[test]
 fn programs_find_services_with_the_resolver_of_their_c_library() {
     if !["musl-gcc", "java", "dig"].into_iter().all(is_here) {

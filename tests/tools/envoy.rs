@@ -28,7 +28,7 @@ pub fn until<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-/// A server of one HTTP answer, until the test ends.
+/// Starts an HTTP server with a fixed response, which runs until the test ends.
 fn backend() -> u16 {
     MockServer::start(|request| request.respond(200, "fine")).port()
 }
@@ -159,7 +159,7 @@ fn bootstrap(nacre: u16, api: &str) -> Value {
     })
 }
 
-/// Requests through a proxy, one after the other, until they are counted.
+/// Sends sequential requests through a proxy until it is stopped, and counts them.
 struct Traffic {
     stop: Arc<AtomicBool>,
     sent: Arc<AtomicU64>,
@@ -184,7 +184,7 @@ impl Traffic {
         Self { stop, sent, thread }
     }
 
-    /// Waits until so many more requests were answered.
+    /// Waits until `more` further requests have completed.
     fn goes_on(&self, more: u64) {
         let before = self.sent.load(Ordering::Relaxed);
         until("requests go on", || {
@@ -209,8 +209,8 @@ pub fn instance(server: &Server, method: &str, port: u16, more: &str) {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 
-/// Instances come, go, change weight and zone, and the server is killed and started: no request
-/// through the proxy fails.
+/// Instances are added, removed and change weight and zone, and the server is killed and restarted:
+/// no request through the proxy fails.
 fn serves_while_things_change(api: &str) {
     if !is_here("envoy") {
         return;

@@ -1,4 +1,4 @@
-//! Health checks over gRPC, answered by grpcio.
+//! gRPC health checks against a grpcio server.
 
 use crate::tools::is_here;
 use nacre_testkit::http::{get_text, send_ok};
@@ -49,11 +49,11 @@ fn instances_that_ask_are_checked_over_grpc() {
     }
     let (peer, without) = (Peer::start(&[]), Peer::start(&["without"]));
     let server = Server::start();
-    // By its port, whether the instance asks, and whether it stays healthy.
+    // Each instance's port, the service to check, and the expected health.
     let expected = [(1, "up", true), (2, "down", false), (3, "unknown", false), (4, "", true)];
     for (port, service, _) in expected {
         let asked = if service.is_empty() { without.port } else { peer.port };
-        // No beats are sent, and none may be missed.
+        // No heartbeats are sent, so the timeouts must outlast the test.
         let metadata = [
             ("preserved.health.check", "grpc"),
             ("preserved.health.grpc.port", &asked.to_string()),

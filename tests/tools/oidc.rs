@@ -9,7 +9,7 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
 /// The provider's secret for all clients (`oidc/provider.mjs`), with characters that need escapes.
 const SECRET: &str = "secret of the tests: + & %";
-/// How long a state may take to come, in looks of 50 ms.
+/// The maximum number of polls, 50 ms apart, for a state to be reached.
 const LOOKS: u32 = 400;
 
 struct Provider {
@@ -20,7 +20,7 @@ struct Provider {
 }
 
 impl Provider {
-    /// `None` if this machine lacks what it needs.
+    /// Returns `None` if the provider is not available on this machine.
     fn start() -> Option<Self> {
         if !is_here("oidc") {
             return None;
@@ -79,7 +79,7 @@ impl Drop for Provider {
     }
 }
 
-/// What a query of a configuration is answered to this token.
+/// The message in the response to a config query with this token.
 fn query(client: &Client, token: &str, namespace: &str) -> String {
     let body = json!({ "dataId": "d", "group": "G", "tenant": namespace }).to_string();
     let headers = [("accessToken", token)];
@@ -92,7 +92,7 @@ const NOT_THERE: &str = "config data not exist";
 const FORBIDDEN: &str = "Code: 403, Message: authorization failed!.";
 const INVALID: &str = "Code: 401, Message: token invalid!.";
 
-/// Groups are roles: the role's rights are given here, by an administrator of the provider.
+/// Groups map to roles. An administrator from the provider grants the role's permissions here.
 #[test]
 fn programs_use_tokens_of_the_provider() {
     let Some(mut provider) = Provider::start() else { return };
@@ -120,7 +120,7 @@ fn programs_use_tokens_of_the_provider() {
     let stranger = provider.ask("token stranger");
     assert_eq!(query(&client, &stranger, "dev"), INVALID, "made for another service");
 
-    // A token ends while it is in the cache of verified ones, too.
+    // A token expires even while it is in the cache of verified tokens.
     let hasty = provider.ask("token hasty");
     let mut seen = String::new();
     let ended = (0..LOOKS).any(|_| {
@@ -130,7 +130,8 @@ fn programs_use_tokens_of_the_provider() {
     });
     assert!(ended, "{seen}");
 
-    // New keys: tokens signed with them count within seconds, and with the old ones no more.
+    // Key rotation: tokens signed with the new keys are accepted within seconds, and those with the
+    // old keys no longer are.
     assert_eq!(provider.ask("rotate"), "done");
     let newer = provider.ask("token reader");
     let known = (0..LOOKS).any(|_| {

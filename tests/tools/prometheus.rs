@@ -18,7 +18,7 @@ use nacre_testkit::wait::{WAIT, until};
 /// Polling interval.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
-/// Names that Nacos has and Prometheus' naming rules refuse: labels in camel case, a type or
+/// Nacos' metric names that violate Prometheus' naming rules: labels in camel case, a type or
 /// `_count` at the end of a name.
 const AGAINST_THE_RULES: [&str; 4] = [
     "grpc_server_requests_seconds",
@@ -139,7 +139,7 @@ impl Prometheus {
         http::request(self.port, "GET", target).try_send().ok()
     }
 
-    /// The `data` in an answer of its API.
+    /// The `data` field of a response from its API.
     pub fn api(&self, target: &str) -> Value {
         let json = self.get(target).unwrap_or_else(|| panic!("no response\n{}", self.log())).json();
         assert_eq!(json["status"], "success", "{target}: {json}");

@@ -13,11 +13,11 @@ use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread;
 
-/// Answers that say who is called now.
+/// The number of recent responses that show which servers are being called.
 const LATEST: usize = 50;
-/// Answers among which weights show. Chance moves the share of 3/4 by 0.02.
+/// The sample size for checking weights. The standard deviation of a 3/4 share is 0.02.
 const SHARED: u32 = 400;
-/// Lines that are read ahead. A client whose lines nobody reads pauses.
+/// The number of buffered lines. The client blocks when the buffer is full.
 const LINES_MAX: usize = 1_024;
 
 struct Client {
@@ -68,14 +68,14 @@ impl Client {
         input.write_all(b"\n").expect("the client reads");
     }
 
-    /// Reads the next answer.
+    /// Reads the next response.
     fn answer(&mut self) {
         let port = self.line().parse().expect("a port");
         self.latest.truncate(LATEST - 1);
         self.latest.push_front(port);
     }
 
-    /// Waits until the latest answers are from these servers, and from no other.
+    /// Waits until the recent responses come from exactly these servers.
     fn is_answered_by(&mut self, ports: &[u16]) {
         let wanted: BTreeSet<_> = ports.iter().collect();
         self.latest.clear();
@@ -87,7 +87,7 @@ impl Client {
         }
     }
 
-    /// The share of a server in the next answers.
+    /// A server's share of the next responses.
     fn share(&mut self, port: u16) -> f64 {
         let mut own = 0;
         for _ in 0..SHARED {

@@ -12,7 +12,7 @@ const NAMING: &str = "nacre.naming.v1.NamingService";
 const CONFIG: &str = "nacre.config.v1.ConfigService";
 const EVENTS: &str = "nacre.events.v1.EventService";
 
-/// The response, or what grpcurl says about the error.
+/// The response, or grpcurl's error output.
 fn call(server: &Server, service: &str, method: &str, request: &Value) -> Result<Value, String> {
     call_as(server, (service, method), request, &[])
 }
@@ -70,7 +70,7 @@ impl Stream {
         }
     }
 
-    /// Responses until one has this.
+    /// Reads responses until one satisfies the predicate.
     fn until(&mut self, what: impl Fn(&Value) -> bool) -> Value {
         loop {
             let response = self.next();
@@ -134,7 +134,7 @@ fn typed_clients_register_query_and_are_told() {
     assert!(gone.contains("NotFound"), "{gone}");
 }
 
-/// Runs in the folder where its generated modules are.
+/// Runs Python in the directory of its generated modules.
 fn python(folder: &Path, arguments: &[&str]) -> Command {
     let program = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("target/tools/grpcio");
     let mut command = Command::new(program);
@@ -142,7 +142,7 @@ fn python(folder: &Path, arguments: &[&str]) -> Command {
     command
 }
 
-/// An example of `proto/README.md` registers, is told, and goes on after a restart of the server.
+/// An example of `proto/README.md` registers, is notified, and recovers after a server restart.
 /// `client` is its command, without arguments.
 fn outlives_a_restart(mut client: Command) {
     let mut server = Server::start();
@@ -150,7 +150,7 @@ fn outlives_a_restart(mut client: Command) {
     client.args([&address, "orders", "192.0.2.1", "80"]);
     let mut child = client.stdout(Stdio::piped()).spawn().expect("run the example");
     let mut lines = BufReader::new(child.stdout.take().expect("a pipe")).lines();
-    // Returns the lines before.
+    // Returns the lines before the match.
     let mut until = |text: &str| {
         let mut before = Vec::new();
         for line in lines.by_ref().map_while(Result::ok) {
@@ -172,7 +172,7 @@ fn outlives_a_restart(mut client: Command) {
     child.wait().expect("its end");
 }
 
-/// Runs an example with the modules that protoc makes of its schema.
+/// Runs an example with the modules that protoc generates from its schema.
 fn python_example(schema: &str, script: &str) {
     if !is_here("grpcio") {
         return;
