@@ -306,7 +306,7 @@ fn half_open_sockets_stop_nobody_and_are_closed_after_five_seconds() {
         socket.set_read_timeout(Some(WAIT)).unwrap();
         let mut answer = Vec::new();
         let _ = socket.read_to_end(&mut answer);
-        // The answer is the server's SETTINGS and a GOAWAY.
+        // The response is the server's SETTINGS and a GOAWAY.
         assert!(answer.windows(4).any(|part| part == [0, 0, 8, kind::GOAWAY]) || answer.len() > 9);
     }
     until_metric(&server, &closed_by("preface_timeout"), SOCKETS as f64);
@@ -388,8 +388,8 @@ fn one_connection_that_pipelines_does_not_starve_others() {
             let one = |number| unary_frames(stream_of(number), "ServerCheckRequest", b"{}");
             (from..from + PIPELINED).flat_map(one).collect::<Vec<u8>>()
         };
-        // One chunk is always in progress while the next is written, within the limit on streams.
-        // It goes on until the honest client was served, whose calls time out if they starve.
+        // One chunk is always in flight while the next is written, within the stream limit. This
+        // continues until the honest client has been served; its calls time out if they starve.
         let (mut sent, mut answered) = (0, 0);
         while sent < CALLS || !may_stop.load(Ordering::Relaxed) {
             peer.send(&calls(sent)).unwrap();

@@ -9,7 +9,7 @@ use nacre_testkit::server::Server;
 
 const NODES: &str = "/nacos/v1/as/nodes";
 
-/// Status and text of an answer.
+/// Sends a request and returns the status and the body.
 fn asked(server: &Server, method: &str, target: &str) -> (u16, String) {
     let answer = send(server, method, target);
     (answer.status, answer.text().to_owned())

@@ -21,8 +21,8 @@ use std::sync::atomic::{AtomicU8, Ordering};
 /// A text that must not be on the disk.
 const SECRET: &str = "a-very-secret-password";
 
-/// A key service whose keys are numbers. It "encrypts" by adding them, which is enough to tell
-/// whose ciphertext is whose.
+/// A mock KMS whose keys are numbers. It "encrypts" by adding the key, which is enough to
+/// distinguish the ciphertexts of different keys.
 struct Service {
     socket: PathBuf,
     key: Arc<AtomicU8>,
@@ -61,7 +61,7 @@ impl Service {
                     let request = DecryptRequest::decode(message).expect("a DecryptRequest");
                     let by = request.annotations["a.example.org"][0];
                     assert_eq!(request.key_id, format!("key-{by}"));
-                    // Keys before the last one are forgotten.
+                    // Keys older than the previous one are no longer available.
                     if by + 1 < key {
                         return Reply::Status(5);
                     }
@@ -78,7 +78,7 @@ impl Service {
     }
 }
 
-/// Files below a folder that hold the secret, or the key of tokens.
+/// Collects the files below a directory that contain any of the secrets.
 fn showing(folder: &Path, secrets: &[&[u8]], found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(folder).expect("a folder") {
         let path = entry.expect("an entry").path();
@@ -119,13 +119,14 @@ fn a_stolen_directory_and_a_stolen_backup_show_nothing() {
     let folder = data(&server);
     let backup = scratch.path().join("backup");
     tool(&folder, &["backup", backup.to_str().unwrap()]).fine();
-    // The service has another key: no restart is needed.
+    // The KMS rotates its key; no restart is needed.
     let envelope = || fs::read_to_string(folder.join("raft/data.key")).expect("the envelope");
     assert!(envelope().contains("key-1"));
     service.key.store(2, Ordering::SeqCst);
     until_metric(&server, "nacre_data_key_checks_total{outcome=\"renewed\"}", 1.0);
     assert!(envelope().contains("key-2"));
-    // While it is away what is open goes on, and what needs it is refused with the reason.
+    // While the KMS is down, the running node keeps serving, and operations that need the KMS fail
+    // with the reason.
     service.server = None;
     send_ok(&server, "POST", &format!("/nacos/v1/cs/configs?dataId=x&group=G&content={SECRET}2"));
     assert!(reads(&server));
@@ -136,14 +137,16 @@ fn a_stolen_directory_and_a_stolen_backup_show_nothing() {
     assert_eq!(shown(&folder, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
     assert_eq!(shown(&backup, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
     tool(&folder, &["verify"]).says(2, "key service");
-    // It is back, and so is everything. The setting is not needed any more: the envelope names it.
+    // Once the KMS is back, everything works again. The setting is no longer needed: the envelope
+    // names the KMS.
     service.begin();
     tool(&folder, &["verify"]).says(0, "fine");
     tool(&folder, &["inspect", "configs"]).says(0, "db");
     server.start_again();
     assert!(reads(&server));
     server.terminate();
-    // The backup opens with its own key, into a directory that is encrypted or not.
+    // The backup is decrypted with its own key, and restored into an encrypted or a plaintext
+    // directory.
     for (name, settings, flag, is_shown) in [
         ("configured", &*setting, None, false),
         ("unconfigured", "", None, false),

@@ -24,7 +24,7 @@ impl Town {
         Self::guarded_with(&[])
     }
 
-    /// The same with further arguments.
+    /// Starts the server with extra arguments.
     pub fn guarded_with(more: &[&str]) -> Self {
         let arguments = [&["-D", "nacos.core.auth.enabled=true"], more].concat();
         let server = Server::start_with(&arguments);
@@ -111,7 +111,7 @@ fn both_wires_ask_and_both_wires_let_in() {
     let other = json!({"dataId": "d", "group": "G", "tenant": "prod"});
     let crossed = grpc(&client, "ConfigQueryRequest", &other, &[("accessToken", &dev)]);
     assert_eq!(crossed["message"], FORBIDDEN);
-    // The same over HTTP.
+    // HTTP enforces the same permissions.
     let list = "/nacos/v1/ns/instance/list?serviceName=s&namespaceId=dev";
     assert_eq!(http::send(server, "GET", list).status, 403);
     assert_eq!(http::send(server, "GET", list).json()["message"], UNKNOWN);

@@ -47,7 +47,7 @@ fn forged_tokens_open_nothing() {
         forged(HS256, ADMINISTRATOR, b""),
         forged(r#"{"alg":"HS256","kid":"/dev/null"}"#, ADMINISTRATOR, b""),
         forged(r#"{"alg":"RS256"}"#, ADMINISTRATOR, b"key"),
-        // The signature of another payload, one that is cut, one that is too long, none.
+        // Signatures: from another payload, truncated, too long, and missing.
         format!("{}.{payload}.{}", parts[0], parts[2]),
         format!("{}.{}.{}", parts[0], parts[1], &parts[2][..20]),
         format!("{}A", town.admin),
@@ -374,7 +374,7 @@ impl Border {
             (&self.naming, "NamingFuzzyWatchRequest"),
         ] {
             let answer = grpc(client, kind, &about, &[("accessToken", &self.dev)]);
-            // For a batch listen, the part about the user's own namespace is answered.
+            // A batch listen succeeds for the part in the user's own namespace.
             let own = kind == "ConfigBatchListenRequest";
             assert!(own || answer["errorCode"] == 403, "{kind} {namespace:?}: {answer}");
             self.said.push(answer.to_string());

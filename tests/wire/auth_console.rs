@@ -1,5 +1,4 @@
-//! The console for users with rights on one namespace: the same rights hold as in the rest of the
-//! API.
+//! The console enforces the same namespace permissions as the rest of the API.
 
 use crate::wire::auth::{FORBIDDEN, Town};
 use nacre_testkit::http::{Response, send_with};
@@ -13,7 +12,7 @@ impl Town {
         self.send(method, &format!("{CONSOLE}/{path}"), "", token)
     }
 
-    /// The `data` of the answer to a GET.
+    /// The `data` field of the response to a GET.
     fn shown(&self, path: &str, token: &str) -> Value {
         let answer = self.console("GET", path, token);
         assert_eq!(answer.status, 200, "{path}: {}", answer.text());
@@ -109,7 +108,7 @@ fn everybody_sees_the_namespaces_he_may_read_in() {
     assert_eq!(town.listed(&town.admin), ["public", "dev", "prod"]);
 }
 
-/// Cloning needs the right to read the source and to write the target.
+/// Cloning needs permission to read the source and to write the target.
 #[test]
 fn cloning_takes_the_rights_of_both_namespaces() {
     let town = Town::guarded();

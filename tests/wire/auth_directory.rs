@@ -14,7 +14,7 @@ pub const LOGIN: &str = "/nacos/v1/auth/users/login";
 /// The LDAP result code for users who are locked out: unwillingToPerform.
 const UNWILLING: u8 = 53;
 
-/// People in two subtrees, and one name that exists twice.
+/// Users in two subtrees, and one name that exists twice.
 const PEOPLE: &str = "\
 dn: dc=example,dc=org
 objectClass: dcObject
@@ -75,7 +75,7 @@ impl Slapd {
         Self::start_with("ldap", "")
     }
 
-    /// The same with this URL scheme and further settings.
+    /// Starts `slapd` with this URL scheme and extra settings.
     pub fn start_with(scheme: &'static str, more: &str) -> Option<Self> {
         Self::start_holding(scheme, more, PEOPLE)
     }

@@ -10,7 +10,7 @@ use nacre_testkit::server::{Directory, Server};
 use std::path::PathBuf;
 use std::process::Command;
 
-/// A folder with a certificate authority, and a certificate for a directory that it has signed.
+/// A directory with a CA, and an LDAP server certificate that it has signed.
 struct Authority(Directory);
 
 impl Authority {
@@ -89,7 +89,7 @@ impl Authority {
     }
 }
 
-/// A server that uses this directory and trusts this authority, or else those of the host.
+/// A server that uses this LDAP directory and trusts this CA, or else the system trust store.
 fn asking(url: &str, authority: Option<&Authority>) -> Server {
     asking_with(url, authority, &[])
 }
@@ -128,7 +128,8 @@ fn a_directory_must_show_a_certificate_that_is_trusted() {
         (&other_name, Some(&authority), "a certificate for another name"),
     ] {
         let server = asking(url, authority);
-        // A server that has no signing key yet refuses as well; only the log shows the difference.
+        // A server without a signing key yet also rejects the login; only the log shows the
+        // difference.
         until(why, || {
             assert_ne!(login(&server, "bobs-own").status, 200, "{why}");
             server.log_tail().contains("invalid peer certificate")

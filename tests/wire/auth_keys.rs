@@ -1,5 +1,5 @@
-//! Keys that sign tokens (`auth.md` 1, 4, 15): configured, generated, stored, changed at run time,
-//! refused.
+//! Token signing keys (`auth.md` 1, 4, 15): configured, generated, stored, changed at run time,
+//! rejected.
 
 use crate::wire::auth::{FORBIDDEN, Town, logged_in, post};
 use crate::wire::auth_attacks::{ADMINISTRATOR, HS256, forged};
@@ -31,7 +31,7 @@ fn list(server: &Server, token: &str) -> Response {
 }
 
 /// Whether the token is not signed with this server's key. (If it is signed but its user is
-/// unknown, the answer says that a right is missing.)
+/// unknown, the response reports a missing permission.)
 fn is_unknown(answer: &Response) -> bool {
     answer.status == 403 && answer.text().contains("Code: 401")
 }

@@ -1,9 +1,9 @@
-//! Calls every gRPC request type and every HTTP route without a login, with rights on another
+//! Calls every gRPC request type and every HTTP route anonymously, with permissions on another
 //! namespace, read-only, read-write and as administrator, on a server that requires logins
 //! everywhere.
 //!
-//! Only the list of routes, and the right that each one declares, come from the server, so that
-//! none can be forgotten. What follows from a right is stated here again, after `auth.md` 3.
+//! Only the list of routes and their declared permissions come from the server, so that none can be
+//! forgotten. What each permission allows is restated here from `auth.md` 3.
 
 use crate::wire::auth::{Town, grpc};
 use crate::wire::support::*;
@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Who {
     Nobody,
-    /// Has all rights, but on another namespace.
+    /// Has all permissions, but on another namespace.
     Elsewhere,
     ReadOnly,
     ReadWrite,
@@ -179,7 +179,7 @@ fn is_named(path: &str) -> bool {
         || WHOLE.contains(&path)
 }
 
-/// Routes that the console needs for every user, whatever the user's rights.
+/// Routes that the console needs for every user, regardless of permissions.
 fn is_everybodys(path: &str) -> bool {
     const OF_CONSOLE: [&str; 11] = [
         "core/namespace/list",
@@ -198,7 +198,7 @@ fn is_everybodys(path: &str) -> bool {
     path.strip_prefix("/v3/console/").is_some_and(|path| OF_CONSOLE.contains(&path))
 }
 
-/// Whether a caller must be allowed, derived from the right that the route declares.
+/// Whether a caller must be allowed, derived from the permission that the route declares.
 fn expected(row: &Route, method: &str, who: Who) -> bool {
     let is_own_password = ["/v1/auth", "/v1/auth/users", "/v3/auth/user"].contains(&row.path);
     if is_open(row.path) || who == Who::Administrator {
@@ -210,12 +210,12 @@ fn expected(row: &Route, method: &str, who: Who) -> bool {
     if is_own_password && method == "PUT" || is_everybodys(row.path) {
         return true;
     }
-    // The service is in the path, and in a namespace that these users have no right to.
+    // The service is in the path, and in a namespace on which these users have no permission.
     if row.path.contains("/statuses/") {
         return false;
     }
     match row.access {
-        // Nacos requires no login here; nacre requires one, but no right.
+        // Nacos requires no login here; nacre requires one, but no permission.
         None if method == "GET" && !row.path.contains("/auth") => true,
         _ if is_named(row.path) => false,
         Some((Action::Read, _)) => may(who, false),
@@ -223,7 +223,7 @@ fn expected(row: &Route, method: &str, who: Who) -> bool {
     }
 }
 
-/// Whether the request was refused for want of a login or a right, with Nacos' message.
+/// Whether the request was denied for a missing login or permission, with Nacos' message.
 fn is_refused(answer: &Response) -> bool {
     answer.status == 403 && answer.text_lossy().contains("Code: 40")
 }
@@ -267,7 +267,7 @@ fn every_row_of_the_http_table() {
         }
     }
     assert!(walked > 5 * 150, "{walked}");
-    // Nothing that was refused was carried out: only the users made by this test exist.
+    // No denied request was executed: only the users that this test created exist.
     let users = town.send("GET", "/nacos/v3/auth/user/list?pageNo=1&pageSize=9", "", &town.admin);
     assert_eq!(users.json()["data"]["totalCount"], 4, "{}", users.text());
 }

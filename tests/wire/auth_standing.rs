@@ -1,4 +1,4 @@
-//! A change of permissions holds as soon as it is answered, also for existing subscriptions,
+//! A permission change takes effect as soon as it is acknowledged, also for existing subscriptions,
 //! listeners, fuzzy watches, and polls with a UDP port. Each test opens several connections, so
 //! that both cores have some.
 
@@ -170,7 +170,7 @@ fn listeners_are_told_while_they_may() {
 }
 
 /// A long poll that is pending when the permission is revoked does not return later changes. The
-/// next poll is refused.
+/// next poll is denied.
 #[test]
 fn long_polls_are_told_while_they_may() {
     let stage = Stage::set();

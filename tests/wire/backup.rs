@@ -145,10 +145,10 @@ fn a_stopped_node_is_backed_up_from_its_files_and_damage_is_seen() {
     }
     restore(scratch.path(), &restored).says(2, "is not a backup");
     restore(&backup, &data).says(1, "is not empty");
-    // A folder that an operator has prepared may be there.
+    // Directories that an operator has prepared may already exist.
     fs::create_dir_all(restored.join("conf")).expect("a folder");
     fs::create_dir(restored.join("lost+found")).expect("the root of a volume");
-    // So may the remains of a restore that was killed.
+    // The remains of a killed restore may exist too.
     fs::create_dir_all(restored.join("raft.new")).expect("a folder");
     fs::write(restored.join("raft.new/log.wal"), "half").expect("written");
     restore(&backup, &restored).fine();

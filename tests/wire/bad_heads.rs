@@ -27,7 +27,7 @@ const RIGHT: &str = "serviceName=new&groupName=DEFAULT_GROUP&ip=192.0.2.9&port=9
 pub struct Raw;
 
 impl Raw {
-    /// Sends them on a new connection and ends the sending direction.
+    /// Sends the bytes on a new connection and shuts down the sending direction.
     fn begin(server: &Server, bytes: &[u8]) -> RawConnection {
         let mut http = RawConnection::connect(server);
         http.try_send(bytes);
@@ -35,7 +35,7 @@ impl Raw {
         http
     }
 
-    /// The same, and returns the answer.
+    /// Sends the bytes on a new connection and returns the response.
     pub fn once(server: &Server, bytes: &[u8]) -> Option<Response> {
         Self::begin(server, bytes).response()
     }
@@ -133,7 +133,7 @@ pub fn walk_bodies(server: &Server) -> Vec<String> {
             }
             for (at, mut framed) in framed.into_iter().enumerate() {
                 let answer = framed.response();
-                // A request with broken framing may also be answered by closing the connection.
+                // The server may also close the connection on broken framing, without a response.
                 if answer.as_ref().is_some_and(|answer| !matches!(answer.status, 400 | 413 | 501)) {
                     taken.push(format!("{method} {} frame {at}: {answer:?}", row.path));
                 }
@@ -177,7 +177,7 @@ fn long_bodies_are_refused_where_contents_may_be_long() {
     let mut http = RawConnection::connect(&server);
     http.send(endless.as_bytes());
     let chunk = [b"10000\r\n".as_slice(), &[b'x'; 0x1_0000], b"\r\n"].concat();
-    // The server may close the connection meanwhile: it has sent its answer before.
+    // The server may close the connection meanwhile, after it has sent its response.
     (0..64).for_each(|_| http.try_send(&chunk));
     assert!(http.response().is_none_or(|answer| answer.status == 413));
     let list =
@@ -201,8 +201,8 @@ fn a_compressed_body_is_no_form() {
     }
 }
 
-/// An unreadable head gets a 400, 414 or 431 that says what is wrong, the connection is closed, and
-/// nothing is carried out.
+/// An unparsable head gets a 400, 414 or 431 with the reason. The connection is closed, and nothing
+/// is executed.
 #[test]
 fn heads_that_cannot_be_read() {
     let server = Server::start();

@@ -1,8 +1,8 @@
-//! Every HTTP route with every kind of bad input: it answers 4xx with a reason in Nacos' format,
-//! changes nothing, and keeps no memory.
+//! Every HTTP route with every kind of bad input: it returns 4xx with a reason in Nacos' format,
+//! changes nothing, and retains no memory.
 //!
-//! The list of routes comes from the server, so that none can be forgotten. What is wrong with a
-//! request, and which routes have nothing to refuse, is defined here.
+//! The list of routes comes from the server, so that none can be forgotten. The invalid inputs, and
+//! the routes that have nothing to reject, are defined here.
 
 use crate::wire::bad_heads::{Raw, walk_bodies};
 use crate::wire::support::*;
@@ -28,7 +28,7 @@ pub enum Wrong {
     Blank,
     /// Words in place of numbers, flags and structures; names are valid.
     Words,
-    /// The same, followed by the valid values: the first value counts.
+    /// Like `Words`, followed by the valid values: the first value counts.
     Repeated,
     /// Numbers that fit no type.
     Large,
@@ -38,7 +38,7 @@ pub enum Wrong {
     Characters,
     /// Names of 2,000 characters.
     Long,
-    /// An invalid form: every route refuses it.
+    /// An invalid form: every route rejects it.
     Form,
 }
 
@@ -159,7 +159,7 @@ fn queries(method: &str) -> Vec<(Wrong, String)> {
     all
 }
 
-/// Whether a route may answer 200, because this input is valid for it.
+/// Whether a route may return 200, because this input is valid for it.
 fn passes(row: &Route, method: &str, wrong: Wrong) -> bool {
     if wrong == Wrong::Form {
         return false;
@@ -175,7 +175,7 @@ fn passes(row: &Route, method: &str, wrong: Wrong) -> bool {
             && !matches!(wrong, Wrong::Characters | Wrong::Long)
             && (is_unpaged || matches!(wrong, Wrong::Nothing | Wrong::Blank));
     }
-    // No client has connected from that address, so none is asked.
+    // No client has connected from that address, so none is queried.
     if row.path.starts_with("/v1/cs/metrics/") && wrong == Wrong::Blank {
         return true;
     }
@@ -214,8 +214,8 @@ fn passes(row: &Route, method: &str, wrong: Wrong) -> bool {
     }
 }
 
-/// Routes that answer about the node or about everything, whatever the query says; and logins,
-/// since this server requires none.
+/// Routes that describe the node or everything, regardless of the query; and logins, since this
+/// server requires none.
 fn is_about_the_node(path: &str, method: &str) -> bool {
     let ends = |ends: &[&str]| ends.iter().any(|end| path.ends_with(end));
     path.contains("/health/")
@@ -243,7 +243,7 @@ fn is_paged(path: &str) -> bool {
     is_list && !unpaged.iter().any(|end| path.ends_with(end))
 }
 
-/// Routes that answer 200 even if they refuse a request: the reason is in the body.
+/// Whether a 200 response is a rejection: some routes report errors only in the body.
 fn is_refusal(row: &Route, answer: &Response) -> bool {
     if row.path == "/v1/console/namespaces" && answer.text_lossy() == "false" {
         return true;
@@ -253,8 +253,8 @@ fn is_refusal(row: &Route, answer: &Response) -> bool {
     answer.status == 200 && code != 0 && code != 200
 }
 
-/// Whether the answer gives a reason in a format of `http-api.md` 1.3: a line of text, an envelope,
-/// or the framework's own error.
+/// Whether the response gives a reason in a format of `http-api.md` 1.3: a line of text, an
+/// envelope, or the framework's own error.
 fn has_a_reason(answer: &Response) -> bool {
     let kind = answer.header("content-type").unwrap_or_default();
     if kind.starts_with("text/plain") {
@@ -345,7 +345,8 @@ impl Seeded {
     }
 }
 
-/// Sends each bad query to each route. Returns what was not refused, and the number of requests.
+/// Sends each bad query to each route. Returns those that were not rejected, and the number of
+/// requests.
 fn walk_queries(server: &Server) -> (Vec<String>, usize) {
     let (mut passed, mut walked) = (Vec::new(), 0);
     let mut http = RawConnection::connect(server);
@@ -367,7 +368,7 @@ fn walk_queries(server: &Server) -> (Vec<String>, usize) {
     (passed, walked)
 }
 
-/// What is wrong with an answer, if anything.
+/// What is wrong with a response, if anything.
 fn judged(row: &Route, method: &str, wrong: Wrong, answer: &Response) -> Option<String> {
     let is_unsupported = matches!(row.operation.handler, Handler::Unsupported(_));
     let is_off = (is_unsupported || row.path.contains("/ai/")) && answer.status == 501;

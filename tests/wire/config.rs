@@ -94,7 +94,7 @@ fn what_is_published_is_what_is_found() {
     assert_eq!(remove(&writer, "found", None)["resultCode"], 200, "absent is success");
 }
 
-/// Once a publish is answered, its content is visible on every core.
+/// Once a publish is acknowledged, its content is visible on every core.
 #[test]
 fn an_answered_publish_is_read_by_everybody() {
     let server = shared_server();
@@ -349,8 +349,8 @@ fn what_was_acknowledged_survives_kill_9() {
     }
 }
 
-/// An orderly stop keeps everything too. `command` tests that a second process on the directory is
-/// refused.
+/// A graceful shutdown keeps everything too. `command` tests that a second process on the directory
+/// is rejected.
 #[test]
 fn what_was_acknowledged_survives_an_orderly_stop() {
     let mut server = Server::start();

@@ -38,8 +38,8 @@ fn names(page: &Value) -> Vec<&str> {
     items.iter().map(|item| item["dataId"].as_str().expect("a dataId")).collect()
 }
 
-/// The server asks each config client of an address for its metrics and merges the answers. A
-/// client that does not answer within a second, as in Nacos, is left out.
+/// The server requests metrics from each config client at an address and merges the responses. As
+/// in Nacos, a client that does not respond within a second is left out.
 #[test]
 fn clients_are_asked_for_their_metrics() {
     const ASKED: &str = "ClientConfigMetricRequest";
@@ -71,7 +71,7 @@ fn clients_are_asked_for_their_metrics() {
         let merged = json!({"listenConfigSize": 3, "snapshotDir": "/x", "clientVersion": "v"});
         assert_eq!(answer.join().expect("answered"), merged);
     });
-    // Before v3 there is no envelope. One of the two clients does not answer.
+    // Before v3 there is no envelope. One of the two clients does not respond.
     std::thread::scope(|scope| {
         let path = "/nacos/v1/cs/metrics/current?ip=203.0.113.7";
         let answer = scope.spawn(|| get(&server, path));
@@ -471,7 +471,7 @@ fn namespaces_live_in_three_versions() {
     assert_eq!(data(&server, exist), false);
 }
 
-/// Needs its own server: the switches hold for all clients.
+/// Needs its own server: the switches apply to all clients.
 #[test]
 fn switches_published_over_either_wire_hold_for_polls() {
     let server = Server::start();

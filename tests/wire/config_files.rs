@@ -81,7 +81,7 @@ fn what_is_exported_is_imported_with_three_policies() {
     assert_eq!((&found["type"], &found["desc"]), (&json!("yaml"), &json!("it's \"a\"")));
     assert_eq!(found["appName"], "shop");
 
-    // Only the second config of the file is there, with another content.
+    // Only the file's second config exists, with different content.
     for gone in ["a.yaml", "c"] {
         let path = format!("{CONFIGS}?dataId={gone}&group=G&tenant=files-to");
         send_ok(&server, "DELETE", &path);
@@ -102,7 +102,7 @@ fn what_is_exported_is_imported_with_three_policies() {
     assert_eq!(content(&server, "files-to", "b").as_deref(), Some("\u{4f60}"));
 }
 
-/// A large export of text that hardly compresses: it is sent in pieces while it is made, and the
+/// A large export of barely compressible text is streamed in chunks while it is produced, and the
 /// server's memory does not grow by its size.
 #[test]
 fn a_long_file_is_sent_in_pieces_and_comes_back() {
@@ -129,8 +129,8 @@ fn a_long_file_is_sent_in_pieces_and_comes_back() {
     assert_eq!(file.header("transfer-encoding"), Some("chunked"));
     assert_eq!(file.header("content-length"), None);
     assert!(file.body.len() > 2_000_000, "{}", file.body.len());
-    // Memory beside the piece: buffers of the library, and pages that the allocator keeps for a
-    // moment.
+    // Memory besides the current chunk: the library's buffers, and pages that the allocator keeps
+    // briefly.
     let grown = server.anonymous_bytes().saturating_sub(before);
     assert!(grown < 16 * 1024 * 1024, "{grown} bytes");
     let path = format!("{ADMIN}/import?namespaceId=files-long-to&policy=ABORT");
@@ -175,7 +175,7 @@ fn slow_readers_of_exports_keep_no_search_waiting() {
     let sentence = "Too many concurrent exports, please try again later.";
     assert_eq!((refused.status, &refused.json()["data"]), (503, &sentence.into()));
     until_metric(&server, r#"nacre_limit_reached_total{limit="exports"}"#, 1.0);
-    // Searches in contents also run beside the core, but with permits of their own.
+    // Content searches also run off the core, but have their own permits.
     for _ in 0..6 {
         let search = format!("{ADMIN}/list?pageNo=1&pageSize=9&search=blur&configDetail=nobody");
         assert_eq!(send(&server, "GET", &search).status, 200);

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 /// Nacos' limit for a message, 10 MiB.
 const MESSAGE_BYTES_MAX: usize = 10 << 20;
-/// The checklist's bound on the answer to a setup.
+/// The checklist's time limit for the response to a setup.
 const SETUP_ACK_MAX: Duration = Duration::from_millis(100);
 
 #[test]

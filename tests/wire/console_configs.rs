@@ -1,5 +1,5 @@
-//! What only this server's console asks about configs: reviews, searches, comparisons, and what was
-//! deleted. Rights are judged for each config.
+//! nacre's own console routes for configs: reviews, searches, comparisons and deleted configs.
+//! Permissions are checked per config.
 
 use crate::wire::auth::Town;
 use crate::wire::support::*;
@@ -10,14 +10,14 @@ use serde_json::{Value, json};
 
 const ROWS: &str = "/nacos/v3/console/nacre";
 
-/// A form of names and values, every character of the values encoded.
+/// Encodes a form, percent-encoding every byte of the values.
 fn form(values: &[(&str, &str)]) -> String {
     let encoded = |text: &str| text.bytes().map(|byte| format!("%{byte:02x}")).collect::<String>();
     let pair = |(name, value): &(&str, &str)| format!("{name}={}", encoded(value));
     values.iter().map(pair).collect::<Vec<_>>().join("&")
 }
 
-/// Sends a request and returns the `data` of its answer.
+/// Sends a request and returns the `data` of its response.
 fn told(server: &Server, method: &str, path: &str, values: &[(&str, &str)], token: &str) -> Value {
     let (target, body) = match method {
         "POST" => (path.to_owned(), form(values)),
@@ -58,7 +58,8 @@ fn a_review_says_what_publishing_would_do() {
     assert_eq!(found["changes"]["hunks"][0][0], cut);
     assert_eq!((&found["merge"], &found["deleted"]), (&Value::Null, &Value::Null));
 
-    // Somebody else publishes: other lines are joined, and the same line is asked about.
+    // Another user publishes: changes to different lines are merged, and changes to the same line
+    // conflict.
     publish(&server, "public", "reviewed", "a: 1\nb: 2\nc: 5\n", "");
     let joined = |content| {
         let sent = [("content", content), ("type", "yaml"), ("baseMd5", &*first)];
@@ -260,7 +261,7 @@ fn what_was_deleted_is_listed_until_it_is_there_again() {
     assert_eq!(names(&deleted()), ["public/two"]);
 }
 
-/// The longest text that is reviewed, and what is said about a longer one.
+/// The longest text that can be reviewed, and the error for a longer one.
 #[test]
 fn a_review_takes_a_mebibyte() {
     let server = shared_server();

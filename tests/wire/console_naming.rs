@@ -1,5 +1,5 @@
-//! What the console shows of services and clients beyond Nacos: why an instance is healthy, who
-//! does what, and what needs somebody.
+//! nacre's own console routes for services and clients: why an instance is healthy, what each
+//! client does, and which services need attention.
 
 use crate::wire::auth::Town;
 use crate::wire::support::*;
@@ -33,7 +33,7 @@ fn an_instance_says_what_it_lives_by() {
     let one = shown(&server, &format!("clients/one?clientId={id}"));
     assert_eq!(one["publishes"][0]["serviceName"], "connected");
 
-    // Told as soon as it has changed.
+    // The long poll returns as soon as the service changes.
     let path = "changes?serviceName=connected";
     let since = shown(&server, path)["since"].as_u64().expect("a revision");
     let told = std::thread::scope(|scope| {
@@ -246,7 +246,7 @@ fn everybody_learns_what_he_may_do() {
     assert_eq!(me(&town.admin, "").1["namespaces"].as_array().map(Vec::len), Some(2));
     assert_eq!(me("", "").0, 403);
 
-    // A reader changes nothing, however he asks.
+    // A reader cannot change anything through this route either.
     let forced = "serviceName=s&namespaceId=prod&instances=%5B%5D&enabled=false";
     let path = format!("/v3/console/nacre/instances?{forced}");
     assert_eq!(town.send("PUT", &path, "", &reader).status, 403);

@@ -1,5 +1,5 @@
-//! The requests of nacos-coredns-plugin, replayed (`ecosystem.md` 7): its headers, and what it
-//! reads of the answers.
+//! Replays the requests of nacos-coredns-plugin (`ecosystem.md` 7): its headers, and the response
+//! fields that it reads.
 
 use crate::wire::auth::Town;
 use crate::wire::support::*;

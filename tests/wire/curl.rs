@@ -7,7 +7,7 @@ use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
 use std::process::Command;
 
-/// The expected answer to an example.
+/// The expected response to an example.
 #[derive(Debug)]
 enum Says {
     Text(&'static str),
@@ -19,7 +19,7 @@ enum Says {
 
 use Says::{Json, Refusal, Text};
 
-/// An example and its expected answer. The examples of one list are run in order.
+/// An example and its expected response. The examples of one list are run in order.
 type Recipe = (&'static str, Says);
 
 /// Status and body.
@@ -42,7 +42,7 @@ pub fn has_curl() -> bool {
     nacre_testkit::skip::has_programs(&["curl"])
 }
 
-/// Whether all of `wanted` is in `said`.
+/// Whether `actual` contains all of `expected`.
 fn includes(said: &Value, wanted: &Value) -> bool {
     match (said, wanted) {
         (Value::Object(said), Value::Object(wanted)) => wanted

@@ -1,5 +1,5 @@
-//! Checks the OpenAPI document that the server serves: leaving out a parameter that it calls
-//! required is an error, and no other parameter is required.
+//! Checks the served OpenAPI document: omitting a parameter that it marks as required is an error,
+//! and no other parameter is required.
 
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::{Response, send_ok};
@@ -68,7 +68,7 @@ fn ask(http: &mut RawConnection, method: &str, path: &str, given: &[&Taken]) -> 
     http.request(method, &format!("/nacos{path}?{}", query.join("&")))
 }
 
-/// Whether the answer says that a parameter is missing, in the words of any of the three API
+/// Whether the response reports a missing parameter, in the wording of any of the three API
 /// versions.
 fn is_missing(answer: &Response) -> bool {
     let text = answer.text_lossy();
@@ -113,7 +113,8 @@ fn what_is_called_required_is() {
                     required.iter().copied().filter(|taken| taken.name != left_out.name).collect();
                 let answer = ask(&mut http, &method, path, &given);
                 let shown = format!("{method} {path}: {} {}", answer.status, answer.text_lossy());
-                // v1's namespaces answer only `false`, and this server requires no login.
+                // v1's namespace routes only respond with `false`, and this server requires no
+                // login.
                 let is_quiet = path == "/v1/console/namespaces" && answer.text() == "false"
                     || path.ends_with("/login");
                 if !is_quiet && !(400..500).contains(&answer.status) {

@@ -1,4 +1,5 @@
-//! DNS over its own packets: names, changes, negative answers, long lists, forwarding, restarts.
+//! DNS tests with hand-built packets: names, changes, negative answers, long lists, forwarding and
+//! restarts.
 
 use crate::wire::support::*;
 use nacre_testkit::http::send_ok;
@@ -15,18 +16,18 @@ const AAAA: u16 = 28;
 const SRV: u16 = 33;
 const OPT: u16 = 41;
 
-/// Codes of answers.
+/// Response codes.
 const NO_ERROR: u8 = 0;
 const SERVFAIL: u8 = 2;
 const NXDOMAIN: u8 = 3;
 const NOTIMP: u8 = 4;
 const REFUSED: u8 = 5;
 
-/// Metadata of instances that live without beats as long as a test.
+/// Metadata that keeps an instance alive without heartbeats for the duration of a test.
 const KEPT: &str = "metadata=%7B%22preserved.heart.beat.timeout%22%3A%22600000%22%2C\
                     %22preserved.ip.delete.timeout%22%3A%22600000%22%7D";
 
-/// A record: its part (0 answer, 1 authority, 2 additional), type, time and data.
+/// A record: its section (0 answer, 1 authority, 2 additional), type, TTL and data.
 type Record = (usize, u16, u32, Vec<u8>);
 
 #[derive(Debug)]
@@ -105,7 +106,7 @@ fn query(name: &str, kind: u16, edns_bytes: Option<u16>) -> Vec<u8> {
     bytes
 }
 
-/// A server with a port for DNS.
+/// A server with a DNS port.
 struct Node {
     server: Server,
     dns: SocketAddr,
@@ -119,7 +120,7 @@ impl Node {
         Self { server, dns }
     }
 
-    /// Over UDP. A client asks again when nothing comes.
+    /// Sends the query over UDP, and retries after a timeout as clients do.
     fn send(&self, query: &[u8]) -> Answer {
         let socket = UdpSocket::bind("127.0.0.1:0").expect("a port");
         socket.set_read_timeout(Some(Duration::from_secs(3))).expect("set a timeout");
@@ -138,7 +139,7 @@ impl Node {
         self.send(&query(name, kind, Some(4_096)))
     }
 
-    /// Several queries at once on one connection.
+    /// Pipelines several queries on one connection.
     fn ask_over_tcp(&self, queries: &[Vec<u8>]) -> Vec<Answer> {
         let mut stream = TcpStream::connect(self.dns).expect("connect");
         stream.set_read_timeout(Some(WAIT)).expect("set a timeout");
@@ -150,7 +151,8 @@ impl Node {
             .collect()
     }
 
-    /// The first answer with another code than SERVFAIL, which a node gives while it is new.
+    /// Retries until the response code is not SERVFAIL, which a node returns shortly after its
+    /// start.
     fn settled(&self, name: &str, kind: u16) -> Answer {
         let deadline = Instant::now() + WAIT;
         loop {
@@ -202,7 +204,7 @@ fn healthy_instances_are_answered_by_any_spelling_and_changes_follow() {
     until("another group", || node.ask("order-service.other.dev_1.nacos", A).hosts() == [6]);
     let none = node.ask("order-service.other.dev_1.nacos", AAAA);
     assert_eq!((none.code, none.of(0, AAAA).len(), none.of(1, SOA).len()), (NO_ERROR, 0, 1));
-    // It is followed, so a change needs no time to run out.
+    // The service is watched, so a change is visible without waiting for an expiry.
     node.register("Order.Service", "ip=10.0.0.7");
     until("a new one", || node.ask("order-service.nacos", A).hosts() == [1, 7]);
     send_ok(
@@ -239,7 +241,7 @@ fn what_is_not_there_is_said_only_when_it_is_certain() {
     node.register("somebody", "ip=10.0.0.1&groupName=some_group&namespaceId=space_1");
     let answer = node.settled("nobody.nacos", A);
     assert_eq!((answer.code, answer.of(1, SOA).len()), (NXDOMAIN, 1));
-    // Names above others exist, though they have no records.
+    // Parents of existing names exist, although they have no records.
     for (name, code) in [
         ("space_1.nacos", NO_ERROR),
         ("some-group.space_1.nacos", NO_ERROR),
@@ -252,7 +254,7 @@ fn what_is_not_there_is_said_only_when_it_is_certain() {
     ] {
         assert_eq!(node.ask(name, AAAA).code, code, "{name}");
     }
-    // It is found as soon as it is there.
+    // The service resolves as soon as it is registered.
     node.register("nobody", "ip=10.0.0.1");
     until("it came", || node.ask("nobody.nacos", A).hosts() == [1]);
 }
@@ -334,7 +336,7 @@ fn long_lists_are_cut_over_udp_and_whole_over_tcp() {
         assert!(answer.is_cut && answer.bytes <= most, "{edns:?}: {}", answer.bytes);
         assert!(answer.bytes > most - 40, "clients without TCP use what there is");
     }
-    // Each of them is somewhere at the front.
+    // Every instance eventually appears in a truncated response.
     let mut seen = std::collections::BTreeSet::new();
     until("all turn up", || {
         seen.extend(node.send(&asked(None)).hosts());
@@ -349,12 +351,12 @@ fn long_lists_are_cut_over_udp_and_whole_over_tcp() {
 #[test]
 fn connections_have_limits() {
     let node = Node::start(&["-D", "nacre.cores=0", "-D", "nacre.shards=1"]);
-    // A query that is too long ends its connection.
+    // An oversized query closes its connection.
     let mut long = TcpStream::connect(node.dns).expect("connect");
     long.set_read_timeout(Some(WAIT)).expect("set a timeout");
     long.write_all(&framed(&[0; 5_000])).expect("send");
     assert!(read_framed(&mut long).is_err());
-    // So does silence.
+    // An idle connection is closed too.
     let began = Instant::now();
     let mut idle = TcpStream::connect(node.dns).expect("connect");
     idle.set_read_timeout(Some(WAIT)).expect("set a timeout");
@@ -372,7 +374,7 @@ fn connections_have_limits() {
     });
 }
 
-/// Answers a query with one address, from the port it came to.
+/// Builds a response to the query with one address.
 fn answered(query: &[u8]) -> Vec<u8> {
     let mut answer = query.to_vec();
     (answer[2], answer[7]) = (0x81, 1);
@@ -381,7 +383,7 @@ fn answered(query: &[u8]) -> Vec<u8> {
     [answer, edns].concat()
 }
 
-/// A port that is free over UDP and TCP: the kernel chooses for one of them only.
+/// Binds a port that is free for both UDP and TCP. The kernel picks a port for only one protocol.
 fn on_one_port() -> (UdpSocket, TcpListener) {
     let both = || {
         let datagrams = UdpSocket::bind("127.0.0.1:0").ok()?;
@@ -400,7 +402,7 @@ fn other_names_are_passed_on_only_if_told_so() {
         while let Ok((length, from)) = upstream.recv_from(&mut bytes) {
             let query = &bytes[..length];
             let is_silent = query[12..].starts_with(b"\x06silent");
-            // Somebody else's answer comes first.
+            // Send a response with the wrong ID first.
             let mut forged = answered(query);
             forged[0] ^= 1;
             upstream.send_to(&forged, from).expect("send");
@@ -427,7 +429,7 @@ fn other_names_are_passed_on_only_if_told_so() {
     assert_eq!(node.send(&alone).code, REFUSED, "the client wants no recursion");
 }
 
-/// From its first answer on, a node that was killed knows what it knew.
+/// A node that was killed has its previous state from its first response on.
 #[test]
 fn a_restart_never_says_that_a_service_is_gone() {
     let mut node = Node::start(&[]);
@@ -444,7 +446,7 @@ fn a_restart_never_says_that_a_service_is_gone() {
         socket.set_read_timeout(Some(Duration::from_millis(50))).expect("set a timeout");
         socket.connect(node.dns).expect("connect");
         let mut bytes = [0; 2_048];
-        // While nobody listens there is an error.
+        // Fails while the port is closed.
         if socket.send(&query("kept.nacos", A, None)).is_err() {
             return false;
         }

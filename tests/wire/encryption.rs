@@ -1,5 +1,5 @@
-//! Encrypted configs, dataIds `cipher-aes-…` (`wire/plugins.md` 3 and 15): the store and gRPC have
-//! the encrypted text, HTTP the readable one. With a Java client: `tests/sdk/encryption.rs`.
+//! Encrypted configs with dataIds `cipher-aes-…` (`wire/plugins.md` 3 and 15): the store and gRPC
+//! use ciphertext, HTTP uses plaintext. See `tests/sdk/encryption.rs` for tests with a Java client.
 
 use crate::wire::config_files::{ADMIN, CONFIGS, import, published, report, space};
 use crate::wire::support::*;
@@ -56,7 +56,7 @@ fn what_a_client_encrypted_every_reader_over_http_can_read() {
     let name = format!("dataId={id}&groupName=G");
     let of_client =
         in_data(&send_ok(&server, "GET", &format!("/nacos/v3/client/cs/config?{name}")));
-    // Without a key, so that nobody decrypts the readable text.
+    // The key is omitted, so that clients do not try to decrypt the plaintext.
     assert_eq!(
         (&of_client["content"], &of_client["encryptedDataKey"]),
         (&json!("nacos"), &json!(""))
@@ -86,14 +86,14 @@ fn what_http_writes_is_stored_encrypted() {
     let first = stored(&client, id);
     assert!(is_hex(&first["content"]) && first["encryptedDataKey"] != "", "{first}");
     assert_eq!(send_ok(&server, "GET", &v1(id, "")).text(), "secret");
-    // The same content once more is no change, another content has another key.
+    // Publishing the same content again changes nothing. Different content gets a new key.
     send_ok(&server, "POST", &v1(id, "&content=secret"));
     assert_eq!(stored(&client, id)["md5"], first["md5"]);
     send_ok(&server, "POST", &v1(id, "&content=other"));
     let second = stored(&client, id);
     assert_ne!(second["encryptedDataKey"], first["encryptedDataKey"]);
 
-    // Readers know the MD5 of the readable text: to them it is the same config.
+    // HTTP readers know the MD5 of the plaintext, which must count as a match.
     let md5_of_other = "795f3202b17cb6bc3d4b771d8c6c9eaf";
     let body = format!("Listening-Configs={id}%02G%02{md5_of_other}%01");
     let form = "content-type: application/x-www-form-urlencoded\r\nLong-Pulling-Timeout: 10000\r\n\

@@ -1,4 +1,4 @@
-//! `nacre events`: every change, with its cause, as it happens.
+//! `nacre events`: streams every change with its cause.
 
 use crate::wire::support::*;
 use crate::wire::tool::{data, tool};
@@ -36,7 +36,7 @@ impl Follower {
         }
     }
 
-    /// The next event has these values.
+    /// Asserts that the next event has these values.
     #[track_caller]
     fn tells(&mut self, expected: &Value) {
         let event = self.next();
@@ -65,7 +65,7 @@ fn every_change_is_told_and_a_reader_goes_on_where_it_was() {
     let server = Server::start_with(&["--cores", "0"]);
     let mut follower = Follower::start(&server, &[]);
     let config = "/nacos/v1/cs/configs?dataId=app.yaml&group=G&content=a:1";
-    // The first event shows that the node writes them down.
+    // The first event shows that the node has started recording events.
     let mut number = 0;
     until("events are kept", || {
         number += 1;
@@ -111,7 +111,7 @@ fn what_cannot_be_followed_is_refused_with_the_reason() {
     tool(&data, &["events", "--after", "dance"]).says(1, "invalid resume token");
     let mut followers: Vec<_> = (0..4).map(|_| Follower::start(&server, &[])).collect();
     until("four follow", || {
-        // This one may have come before the last of them, which was refused then.
+        // This command may have connected before the last reader, which was then rejected.
         let said = tool(&data, &["events", "--after", "dance"]);
         for follower in &mut followers {
             if follower.child.try_wait().expect("its state").is_some() {

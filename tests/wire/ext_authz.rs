@@ -1,5 +1,5 @@
-//! A policy service (Envoy's `ext_authz`) that decides on one namespace, and what happens without
-//! its answers.
+//! A policy service (Envoy's `ext_authz`) that authorizes requests for one namespace, and the
+//! behaviour when it fails.
 
 use crate::wire::auth::{Town, grpc, send};
 use crate::wire::support::*;
@@ -19,10 +19,10 @@ const POLICY: &str =
     "Code: 403, Message: authorization failed! The policy service denied the request.";
 const NO_POLICY: &str = "The policy service is unavailable, please try again later.";
 
-/// What the service was asked: the attributes of nacre, and the client's address.
+/// The checks that the service received: nacre's attributes and the client's address.
 type Asked = Arc<Mutex<Vec<(BTreeMap<String, String>, String)>>>;
 
-/// Lets everybody read what begins with `open`, and the user `boss` do everything.
+/// Allows all users to read names that start with `open`, and the user `boss` to do anything.
 fn policy(port: u16) -> (GrpcServer, Asked) {
     let asked = Asked::default();
     let noted = asked.clone();
@@ -108,11 +108,12 @@ fn it_decides_on_its_namespace_over_every_api() {
     let register = "/nacos/v1/ns/instance?serviceName=s&namespaceId=shop&ip=192.0.2.9&port=1";
     assert_eq!(send(server, "POST", register, "", &dev).status, 403);
     assert_eq!(send(server, "POST", register, "", &boss).status, 200);
-    // What names no single config shows nothing of a namespace that is closed as a whole.
+    // A request that names no single config returns nothing from a namespace that is denied as a
+    // whole.
     let find = "/nacos/v3/console/nacre/find?text=closed";
     let found = |token: &str| send(server, "GET", find, "", token).text().contains("\"shop\"");
     assert_eq!((found(&dev), found(&boss)), (false, true));
-    // It can only take away, and is not asked about what the user has no right to.
+    // The policy can only restrict access, and is not consulted if the user lacks the permission.
     let count = || asked.lock().unwrap().len();
     let before = count();
     let text = query("open", "shop", &weak)["message"].clone();
@@ -146,14 +147,14 @@ fn without_its_answer_the_configured_one_counts() {
             let path = format!("/nacos/v1/ns/instance/list?serviceName=s&namespaceId={namespace}");
             http::send(&server, "GET", &path)
         };
-        // Nobody listens.
+        // The port is closed.
         let answer = list("shop");
         assert_eq!(answer.status, status, "{}", answer.text());
         if status == 503 {
             assert_eq!(answer.json()["message"], NO_POLICY);
         }
         assert_eq!(list("free").status, 200);
-        // It hangs: others are not held up.
+        // The service hangs: other requests are not blocked.
         let is_asked = Arc::new(AtomicBool::new(false));
         let hears = is_asked.clone();
         let hanging = GrpcServer::on_port(port, move |_, _| {
@@ -171,11 +172,11 @@ fn without_its_answer_the_configured_one_counts() {
             assert!(!asking.is_finished(), "it waits for its answer alone");
         });
         drop(hanging);
-        // It fails.
+        // The service returns an error.
         let failing = GrpcServer::on_port(port, |_, _| Reply::Status(13));
         assert_eq!(list("shop").status, status);
         drop(failing);
-        // It is back, without a restart of nacre.
+        // The service recovers; nacre needs no restart.
         let (_policy, _) = policy(port);
         until("the service decides again", || list("shop").status == 403);
         until_metric(&server, "nacre_policy_questions_total{outcome=\"refused\"}", 1.0);

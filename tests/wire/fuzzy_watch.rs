@@ -21,8 +21,8 @@ fn named(namespace: &str, name: &str) -> ServiceName {
     ServiceName { namespace, group, name: name.to_owned() }
 }
 
-/// Waits until the directory core knows `count` names of the group: it learns of a name a moment
-/// after its first publisher got the answer.
+/// Waits until the directory core lists `count` names of the group. It learns of a name shortly
+/// after the first publisher gets its response.
 fn until_listed(client: &Client, namespace: &str, count: usize) {
     let listed = || client.list(namespace, "DEFAULT_GROUP", 1, 1).unwrap().0;
     until("all are listed", || usize::try_from(listed()) == Ok(count));
@@ -225,8 +225,8 @@ fn up_to_499_matches_are_told_and_from_500_on_it_is_50311() {
     finish(&watcher, "public>>*>>s*");
     publish(&publisher, "public", "s499");
     assert_eq!(next_change(&watcher), "ADD_SERVICE public@@DEFAULT_GROUP@@s499");
-    // At the limit the set of matches may be incomplete: the watch is answered with an error code,
-    // and still served.
+    // At the limit the set of matches may be incomplete: the watch gets an error code but is still
+    // served.
     let late = client(&server);
     let error = late.fuzzy_watch("public>>*>>s*", &[], true).unwrap_err();
     assert_eq!(error.error_code(), Some(50_311), "{error}");

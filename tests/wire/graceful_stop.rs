@@ -1,4 +1,4 @@
-//! SIGTERM: clients are notified and may leave, and no list of instances changes because of it
+//! SIGTERM: clients are notified and may disconnect, without changing any instance list
 //! (`grpc-protocol.md` 15).
 
 use crate::wire::support::*;
@@ -48,7 +48,7 @@ fn clients_that_leave_meanwhile_change_no_list() {
     let mut server = Server::start_with(&["-D", "nacre.stop.drain-ms=4000"]);
     let service = service("stopping");
     let watcher = client(&server);
-    // It never answers the reset, so it stays connected and would get any push.
+    // The watcher never acknowledges the reset, so it stays connected and would get any push.
     watcher.set_ack_mode(AckMode::Manual);
     watcher.subscribe(&service, "").unwrap();
     let publishers: Vec<_> = (1..=20).map(|_| client(&server)).collect();
@@ -84,7 +84,7 @@ fn requests_under_way_are_answered_and_new_connections_are_refused() {
     server.ask_to_stop();
     let reset = "ConnectResetRequest";
     client.wait_push(WAIT, reset, |push| push.kind == reset).unwrap();
-    // The client is notified but still connected: its calls are answered.
+    // The client has been notified but is still connected, so its calls are served.
     let answered = client.query(&service("stopping-query"), "", false);
     assert!(answered.is_ok() || client.is_closed(), "{answered:?}");
     until("the listener is closed", || TcpStream::connect(server.grpc_address()).is_err());

@@ -1,5 +1,6 @@
-//! Files and parameters as editors, operating systems and tools make them: read as they are meant,
-//! or refused with a message that says what is wrong and where. All import routes accept the same.
+//! Files and parameters as editors, operating systems and tools produce them: they are read as
+//! intended, or rejected with a message that names the problem and its location. All import routes
+//! accept the same input.
 
 use crate::wire::config_files::{
     ADMIN, CONFIGS, content, detail, import, named, published, report, space,
@@ -38,7 +39,8 @@ fn ways_in(space: &str) -> [String; 3] {
     ]
 }
 
-/// What an answer says: v1 has Nacos' text as its message, and the details beside it.
+/// The error text of a response. v1 has Nacos' text as its message and the details in a separate
+/// field.
 fn message(answer: &Response) -> String {
     let json = answer.json();
     let text = json["data"]["reason"].as_str().or_else(|| json["message"].as_str());
@@ -170,7 +172,7 @@ fn a_refused_file_is_refused_with_what_and_where() {
     assert!(failed["reason"].as_str().is_some_and(|why| why.contains("dataId")), "{report}");
 }
 
-/// Programs made for Nacos compare these texts.
+/// Tools written for Nacos compare these messages.
 #[test]
 fn what_an_import_lacks_is_said_in_nacos_words() {
     let server = shared_server();

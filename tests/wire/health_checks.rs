@@ -13,7 +13,7 @@ use nacre_testkit::server::Server;
 
 const PASSED: &str = r#"nacre_health_probes_total{outcome="passed"}"#;
 
-/// As often as the bounds of the switches allow: every half second, and 3 s after a refused
+/// Sets the shortest check intervals that the switches allow: 0.5 s, and 3 s after a refused
 /// connection.
 fn quick(server: &Server) {
     let pace = "%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D";
@@ -84,8 +84,8 @@ fn an_http_check_asks_for_200_at_the_clusters_port() {
 
 #[test]
 fn what_may_not_be_asked_keeps_its_health_and_is_counted() {
-    // Loopback addresses are checked only if the server listens on loopback alone, as it does here.
-    // This address is never checked; it would lead here, too.
+    // Loopback addresses are checked only if the server listens only on loopback, as it does here.
+    // This address is never checked, although it also reaches this host.
     let server = Server::start();
     let name = service("unchecked");
     for (ip, port) in [("0.0.0.0", 80), ("0.0.0.0", 81), ("host.example", 80)] {
@@ -95,7 +95,7 @@ fn what_may_not_be_asked_keeps_its_health_and_is_counted() {
     until_metric(&server, &unchecked("address_forbidden"), 2.0);
     until_metric(&server, &unchecked("name_not_address"), 1.0);
     assert_eq!(metric(&server, "nacre_checked_instances"), 0.0);
-    // The cluster's health is set by hand.
+    // The cluster's health is set manually.
     check(&server, &name, "%7B%22type%22:%22NONE%22%7D", 80);
     until("nobody is to be checked", || metric(&server, &unchecked("address_forbidden")) == 0.0);
 }

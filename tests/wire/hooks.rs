@@ -1,5 +1,5 @@
-//! Hooks on changes of configs (`wire/plugins.md` 8, 15): the webhook, the types that may be
-//! imported, and the check of formats.
+//! Config change hooks (`wire/plugins.md` 8, 15): the webhook, the allowed import types, and the
+//! format check.
 
 use crate::wire::config_files::{ADMIN, CONFIGS, import, published, report, space};
 use crate::wire::support::*;
@@ -17,17 +17,17 @@ use std::net::TcpStream;
 /// `whsec_` and 24 bytes in Base64.
 const SECRET: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 
-/// A receiver of events. It answers only what the test takes from it.
+/// A webhook receiver. It responds only to the requests that the test accepts.
 struct Receiver(Port);
 
-/// One request to it.
+/// One webhook request.
 struct Event {
     request: MockRequest,
     body: Value,
 }
 
 impl Receiver {
-    /// A node that tells this receiver, with further settings.
+    /// Starts a receiver and a node that notifies it, with additional settings.
     fn with_node(more: &[&str]) -> (Self, Server) {
         let receiver = Self(Port::open());
         let url = format!("http://127.0.0.1:{}/hook?token=t", receiver.0.number());
@@ -37,13 +37,13 @@ impl Receiver {
         (receiver, server)
     }
 
-    /// The next request, not answered yet.
+    /// Accepts the next request without responding.
     fn next(&self) -> Event {
         let request = MockRequest::accept(&self.0.listener().expect("an open port"));
         Event { body: serde_json::from_slice(&request.body).expect("JSON"), request }
     }
 
-    /// The body of the next event, which is taken.
+    /// Responds to the next event with 200 and returns its body.
     fn take(&self) -> Value {
         let event = self.next();
         event.answer(200);
@@ -109,7 +109,7 @@ fn every_change_is_told_with_what_nacos_tells() {
     });
     assert_eq!(event.body, expected);
     assert_eq!(event.body["modifyTime"].as_str().map(str::len), Some("2026-11-21 12:44:16".len()));
-    // The write is done before it is told.
+    // The write completes before the event is sent.
     assert_eq!(send(&server, "GET", &target("a", "")).status, 200);
     event.answer(204);
 
@@ -138,11 +138,11 @@ fn every_change_is_told_with_what_nacos_tells() {
     let id = detail.json()["data"]["id"].as_str().expect("an id").to_owned();
     send_ok(&server, "DELETE", &format!("{ADMIN}/batch?ids={id}"));
     assert_eq!(told(&receiver.take()), ("removeBatchByHttp", true, "c"));
-    // Counted when the answer was read.
+    // An event is counted once its response has been read.
     until_metric(&server, "nacre_webhook_events_total{outcome=\"sent\"}", 8.0);
 }
 
-/// The receiver fails, is down, and the node restarts meanwhile: everything arrives, in order.
+/// The receiver fails, then is down while the node restarts: all events still arrive in order.
 #[test]
 fn what_a_receiver_missed_it_gets_afterwards_in_order() {
     let (mut receiver, mut server) = Receiver::with_node(&[]);
@@ -272,7 +272,7 @@ fn cloud_events_are_signed() {
     event.answer(200);
 }
 
-/// The receiver is another node: its answer to a publish is as good as any.
+/// The receiver is another node, because any successful response will do.
 #[test]
 fn an_https_address_must_prove_who_it_is() {
     let (right, wrong) = (Certificates::make(), Certificates::make());
@@ -340,11 +340,11 @@ fn a_content_must_be_what_it_is_said_to_be() {
     let notify = "ConfigChangeNotifyRequest";
     let told = client.wait_push(QUIET, notify, |push| push.kind == notify);
     assert!(told.is_err(), "listeners are told nothing: {told:?}");
-    // Clients of gRPC are not checked, as in Nacos.
+    // gRPC publishes are not checked, as in Nacos.
     let sent = json!({"dataId": "x.json", "group": "G", "tenant": "", "content": "{",
                       "additionMap": {"type": "json"}});
     assert_eq!(outcome(&call(&client, "ConfigPublishRequest", &sent)).1, 200);
-    // A long content is checked beside the core.
+    // Long content is checked off the core's thread.
     let long = "x".repeat(100_000);
     let form = "content-type: application/x-www-form-urlencoded\r\n";
     let body = format!("type=yaml&content={long}");

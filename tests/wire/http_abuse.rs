@@ -1,5 +1,5 @@
-//! Bad requests to the HTTP port: each is refused with a reason, changes nothing, and the server
-//! continues.
+//! Bad requests to the HTTP port: each is rejected with a reason and changes nothing, and the
+//! server keeps running.
 
 use crate::wire::support::*;
 use nacre_testkit::http::raw::RawConnection;
@@ -27,7 +27,7 @@ const ENDPOINTS: [(&str, &str); 16] = [
     ("GET", "/nacos/v3/client/ns/instance/list"),
 ];
 
-/// Queries that all of these routes must refuse.
+/// Queries that all of these routes must reject.
 fn bad_queries() -> Vec<String> {
     let long = "x".repeat(2_000);
     vec![

@@ -153,7 +153,7 @@ fn catalogs_show_both_kinds() {
     let page = send_ok(&server, "GET", &format!("{V3}/service/list?{query}")).json();
     let (data, total) = (&page["data"], page["data"]["totalCount"].as_u64());
     assert_eq!((total, &data["pageItems"][0]["name"]), (Some(2), &json!("catalog_of_clients")));
-    // Filters apply before paging, so no page is shorter than its size, and the total is theirs.
+    // Filters apply before paging, so pages are full and the total counts only matches.
     send_ok(&server, "POST", &format!("{V1}/service?serviceName=catalog_of_an_empty_one"));
     until("the empty service is in the list", || {
         send_ok(&server, "GET", &path).json()["count"] == 3
@@ -180,7 +180,7 @@ fn catalogs_show_both_kinds() {
     assert_eq!((&page["count"], &page["list"][0]["healthy"]), (&json!(1), &json!(false)));
 }
 
-/// The console shows whom a change has reached.
+/// The console shows which clients have received a change.
 #[test]
 fn who_has_the_newest_state() {
     let server = shared_server();

@@ -18,7 +18,7 @@ fn file(server: &Server) -> Vec<u8> {
     fs::read(path(server)).unwrap_or_default()
 }
 
-/// Registers an instance, and waits until it is in the file, and so are the earlier changes of its
+/// Registers an instance and waits until it is in the file, along with all earlier changes to its
 /// service.
 pub fn register_and_save(server: &Server, client: &Client, name: &str, ip: &str) {
     client.register(&service(name), &instance(ip, 80, &[])).expect("register");
@@ -32,7 +32,7 @@ pub fn listed(server: &Server, name: &str) -> Vec<String> {
 #[test]
 fn a_change_in_a_large_service_appends_one_publication() {
     let mut server = Server::start();
-    // So much data that a rewrite, even of this service alone, cannot pass for a change.
+    // Enough data that a rewrite, even of only this service, cannot be mistaken for an append.
     let (bulk, changing) = (client(&server), client(&server));
     let instances: Vec<_> = (1..=2_000).map(|port| instance("127.0.0.2", port, &[])).collect();
     bulk.batch(&service("large"), &instances).expect("register");
@@ -87,7 +87,7 @@ fn the_file_is_compacted_when_changes_outgrow_the_snapshot() {
     let provider = client(&server);
     let metadata = "x".repeat(1_000);
     until_metric(&server, SNAPSHOTS, 1.0);
-    // Each batch takes 200 KB, so only one fits behind the empty snapshot.
+    // Each batch takes 200 KB, so only one fits after the empty snapshot.
     for ip in ["127.0.1.1", "127.0.1.2"] {
         let written = metric(&server, WRITTEN);
         let batch: Vec<_> = (1..=200).map(|port| instance(ip, port, &[("k", &metadata)])).collect();

@@ -65,7 +65,7 @@ fn an_unwritten_push_does_not_time_out_and_later_changes_are_coalesced() {
     subscriber.wait_service(WAIT, |info| info.hosts.iter().any(is_latest)).unwrap();
 }
 
-/// Together the lists exceed what one connection may have waiting.
+/// Together the lists exceed the send backlog limit of one connection.
 #[test]
 fn a_subscriber_of_many_large_services_catches_up() {
     let server = server(&["nacre.connection.idle-ms=600000"]);
@@ -91,7 +91,7 @@ fn a_subscriber_that_never_reads_is_disconnected() {
     publisher.health_check().unwrap();
 }
 
-/// Counted per connection, the responses would exceed the 512 MiB that a core may have waiting.
+/// Counted per connection, the responses would exceed a core's send backlog limit of 512 MiB.
 #[test]
 fn a_config_that_waits_for_many_slow_readers_counts_once() {
     const READERS: usize = 160;

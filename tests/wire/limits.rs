@@ -1,4 +1,4 @@
-//! Every limit that a client can reach: its answer, and its counter on the metrics page.
+//! Every limit that a client can reach: the response, and its counter on the metrics page.
 
 use crate::wire::support::*;
 use nacre_client::envelope;
@@ -28,12 +28,13 @@ fn limit(name: &str) -> String {
 fn connections_over_the_limit_are_closed_and_counted() {
     let server = Server::start_with(&["-D", "nacre.connection.max=3"]);
     let mut clients: Vec<Client> = Vec::new();
-    // The connection that checked the start may not be closed yet.
+    // The connection that checked for startup may still be open.
     until("three connect", || {
         clients.extend(Client::connect(server.grpc_address(), Profile::default()).ok());
         clients.len() == 3
     });
-    // Either the node's count refuses it, or the table of a core that has all three connections.
+    // The connection is rejected either by the node's limit or by the table of a core that holds
+    // all three connections.
     let refusals = || {
         let full = r#"nacre_connections_refused_total{reason="table_full"}"#;
         metric(&server, &limit("connections")) + metric(&server, full)
@@ -63,7 +64,7 @@ fn streams_over_the_limit_are_refused_and_counted() {
     let reset = peer.expect(WAIT, |frame| frame.head.kind == kind::RST_STREAM).unwrap();
     assert_eq!((reset.head.stream, reset.error_code()), (over, Some(REFUSED_STREAM)));
     until_metric(&server, &limit("streams"), 1.0);
-    // The connection stays open, and a stream that ends makes room.
+    // The connection stays open, and a completed stream frees a slot.
     let mut message = Vec::new();
     envelope::encode_message("ServerCheckRequest", "", &[], b"{}", &mut message);
     peer.send_frame(kind::DATA, flag::END_STREAM, 1, &message).unwrap();
@@ -160,7 +161,7 @@ struct Caller {
 }
 
 impl Caller {
-    /// Calls in progress at a time.
+    /// The number of concurrent calls.
     const BATCH: usize = 200;
 
     fn new(server: &Server) -> Self {
@@ -176,7 +177,7 @@ impl Caller {
         Self { peer, next_stream: 5 }
     }
 
-    /// Makes all calls and returns the answer to the last one.
+    /// Makes all calls and returns the last response.
     fn call_all(
         &mut self,
         what: &str,
@@ -253,7 +254,7 @@ fn long_texts_are_refused_or_left_out() {
     let pattern = format!("public>>*>>{}*", "p".repeat(5_000));
     let error = client.fuzzy_watch(&pattern, &[], true).unwrap_err();
     assert_eq!(error.error_code(), Some(400), "pattern: {error}");
-    // A setup is never refused for its size: texts over the limit are left out.
+    // A setup is never rejected for its size: strings over the limit are dropped.
     let mut profile = Profile { client_ip: "1".repeat(500), ..Profile::default() };
     profile.labels.insert("app_x".into(), "y".repeat(100_000));
     let talkative = client_as(&server, profile);
@@ -299,7 +300,7 @@ fn http_connections_over_the_limit_are_closed_and_counted() {
     let mut many: Vec<_> = (0..HTTP_CONNECTIONS)
         .map(|_| TcpStream::connect(("127.0.0.1", server.http_port())).unwrap())
         .collect();
-    // All places are in use until the last connection is refused.
+    // All slots are in use until the last connection is rejected.
     let mut last = many.pop().unwrap();
     last.set_read_timeout(Some(WAIT)).unwrap();
     let ended = last.read(&mut [0]);
@@ -334,7 +335,7 @@ fn a_watch_of_more_than_a_client_takes_closes_it_as_too_slow() {
     let last = caller.call_all("InstanceRequest", NAMES_BEYOND_DELIVERIES, register);
     assert_eq!(code(&last), (200, 0));
     let watcher = client(&server);
-    // It does not matter whether the answer arrives before the connection ends.
+    // It does not matter whether the response arrives before the connection closes.
     let _ = watcher.fuzzy_watch("public>>*>>*", &[], true);
     watcher.wait_closed(WAIT).unwrap();
     until_metric(&server, r#"nacre_connections_closed_total{reason="too_slow"}"#, 1.0);

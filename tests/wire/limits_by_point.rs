@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 const CONFIGS: &str = "/nacos/v1/cs/configs?dataId=limited&group=G&content=x";
 
-/// A node with rules, and the directory they are in.
+/// Starts a node with rate limiting, and returns it with its rule directory.
 fn node() -> (Server, Directory) {
     let rules = Directory::new("rules");
     let directory = format!("nacos.plugin.control.rule.local.basedir={}", rules.path().display());
@@ -24,7 +24,7 @@ fn node() -> (Server, Directory) {
 fn put(rules: &Directory, file: &str, text: &str) {
     let path = rules.path().join("data").join(file);
     fs::create_dir_all(path.parent().expect("a directory")).expect("make it");
-    // Renamed, so that the server never reads half of it.
+    // Write and rename, so that the server never reads a partial file.
     let new = path.with_extension("new");
     fs::write(&new, text).and_then(|()| fs::rename(new, path)).expect("write the rule");
 }
@@ -58,7 +58,7 @@ fn a_point_is_limited_on_both_wires_until_its_rule_goes() {
     let denied = "nacre_rule_requests_total{point=\"ConfigQuery\",outcome=\"denied\"}";
     assert!(metric(&server, denied) >= 3.0, "{}", metrics(&server));
 
-    // A rule that cannot be read changes nothing, one that monitors refuses nothing.
+    // An unreadable rule changes nothing, and a monitoring rule rejects nothing.
     put(&rules, "tps/ConfigQuery", "{");
     until("it is reported", || server.log_tail().contains("keeping the previous one"));
     assert_eq!(query(&client).2, 503);
@@ -72,7 +72,7 @@ fn a_point_is_limited_on_both_wires_until_its_rule_goes() {
     until("the rule is gone", || query(&client).2 == 300);
 }
 
-/// Writers on many connections, so on all cores, always send more than the limit.
+/// The writers use many connections, and thus all cores, and always exceed the limit.
 #[test]
 fn a_hundred_publishes_a_second_stay_a_hundred() {
     const MAX: f64 = 100.0;
@@ -85,13 +85,13 @@ fn a_hundred_publishes_a_second_stay_a_hundred() {
         metric(&server, passed) > 0.0
     });
     let share = || {
-        // The rest of a period: what was sent before it began is counted.
+        // Wait for the next period, so that earlier requests have been counted.
         until("a new second", || wall_clock().subsec_millis() < 100);
         let (first_second, begun) = (wall_clock().as_secs(), Instant::now());
         let before = metric(&server, passed);
         let end = Duration::from_millis(PERIODS * 1_000 - 300);
         std::thread::scope(|scope| {
-            // A refused writer waits for a second.
+            // A rejected writer waits for a second.
             for _ in 0..250 {
                 scope.spawn(|| {
                     let mut http = RawConnection::connect(&server);
@@ -139,7 +139,8 @@ fn the_connection_beyond_the_rule_is_closed() {
 
 const LIMITS: &str = "/nacos/v3/console/nacre/limits";
 
-/// What an administrator sets is a rule file: checked like one, in force at once, and kept.
+/// A rule set by an administrator becomes a rule file: it is validated like one, takes effect at
+/// once, and persists.
 #[test]
 fn rules_are_seen_and_changed_over_http() {
     let (mut server, rules) = node();
@@ -191,7 +192,7 @@ fn rules_are_seen_and_changed_over_http() {
     assert!(refused.text().contains("nacos.plugin.control.manager.type=nacos"));
 }
 
-/// `monitorIpList`, without a setting for the log.
+/// `monitorIpList` works without any log setting.
 #[test]
 fn the_log_has_what_watched_clients_do() {
     let on = "nacos.plugin.control.manager.type=nacos";

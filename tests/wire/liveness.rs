@@ -1,5 +1,5 @@
 //! Silent clients (`grpc-protocol.md` 8): the server sends them a detection request, keeps those
-//! that answer, and removes the others with all that they have published.
+//! that respond, and removes the others with all their publications.
 
 use crate::wire::support::*;
 use nacre_client::raw::RawPeer;
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 /// The idle time in most tests here; the default is twenty times as long.
 const IDLE_MS: u64 = 1_000;
-/// How long a client may take to answer the detection request.
+/// How long a client may take to respond to the detection request.
 const DETECTION: Duration = Duration::from_secs(5);
 /// The default idle time.
 const DEFAULT_IDLE: Duration = Duration::from_secs(20);
@@ -35,8 +35,8 @@ fn a_silent_client_is_asked_and_its_answer_keeps_it() {
     let at = asked(&client);
     // Not before the idle time is over.
     assert_lasted(at.duration_since(began), Duration::from_millis(IDLE_MS));
-    // Each answer keeps the client for one more idle time. The loop lasts longer than a dead client
-    // would.
+    // Each response keeps the client for one more idle period. The loop runs longer than a dead
+    // client would survive.
     while began.elapsed() < DETECTION + Duration::from_secs(3) {
         asked(&client);
     }

@@ -1,5 +1,5 @@
-//! The naming checklist (`naming.md` 17), with registration, selection and lists, on which it
-//! builds (3 to 5, 12, 15, 18).
+//! The naming checklist (`naming.md` 17), and the registration, selection and listing that it
+//! builds on (3 to 5, 12, 15, 18).
 
 use crate::wire::support::*;
 use nacre_client::{Client, Profile, ServiceName, addresses, instance};
@@ -8,9 +8,10 @@ use nacre_testkit::server::Server;
 use serde_json::json;
 use std::time::{Duration, Instant};
 
-/// The checklist's bound on a push after a change, and after an orderly disconnect.
+/// The checklist's time limit for a push after a change or a graceful disconnect.
 const PUSH_MAX: Duration = Duration::from_millis(700);
-/// Tries for a bound on latency; only the fastest must meet it, because the machine may be busy.
+/// Attempts to meet a latency limit. Only the fastest must meet it, because the machine may be
+/// busy.
 const TRIES: usize = 5;
 
 #[test]

@@ -1,5 +1,5 @@
-//! Queries and commands of operators for a node: members, connections, log levels, Raft commands,
-//! and what only Nacos' own store has (`http-api.md` 2.4, 4.2, 4.3, 5, 7, 8).
+//! Operator queries and commands for a node: members, connections, log levels, Raft commands, and
+//! routes specific to Nacos' own store (`http-api.md` 2.4, 4.2, 4.3, 5, 7, 8).
 
 use crate::wire::support::*;
 use nacre_client::{Client, Profile, instance};
@@ -19,7 +19,7 @@ fn send(server: &Server, method: &str, path: &str, body: &Value) -> Response {
     send_with(server, method, path, lines, body.to_string().as_bytes())
 }
 
-/// Both are in the documentation of 1.x, though no longer in 3.x.
+/// Both routes are documented for 1.x, but no longer for 3.x.
 #[test]
 fn servers_and_their_leader_are_told_as_in_1_x() {
     let server = shared_server();

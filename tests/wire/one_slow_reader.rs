@@ -7,12 +7,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const SUBSCRIBERS: usize = 1_000;
-/// Changes in each of three rounds: to warm up, with all clients reading, with one that does not.
+/// Changes in each of three rounds: a warm-up, one with all clients reading, and one with a paused
+/// client.
 const CHANGES: u16 = 40;
-/// Memory that the client that does not read may cost, compared with a round without it: less than
-/// 1 MiB is kept for it, and equal rounds differ by 1.6 MiB because of the allocator.
+/// The extra memory allowed for the paused client, compared with a round without it. Less than 1
+/// MiB is buffered for it, and identical rounds differ by 1.6 MiB because of the allocator.
 const GROWTH_BYTES_MAX: u64 = 3 << 20;
-/// Debug build on two cores that other tests use too: this only ends a test that hangs.
+/// Generous, for a debug build on two shared cores: it only ends a test that hangs.
 const ALL_TOLD: Duration = Duration::from_secs(60);
 
 #[test]

@@ -1,4 +1,4 @@
-//! Operators' commands on a running node, a stopped one, and directories that belong to neither.
+//! Operator commands on a running node, a stopped node, and directories that belong to no node.
 
 use crate::wire::support::*;
 use crate::wire::tool::*;
@@ -125,7 +125,7 @@ fn long_lists_go_on_where_they_ended() {
     tool(&data, &["inspect", "services", "--from", "x"]).says(2, "invalid cursor");
 }
 
-/// Sends one request as raw bytes and returns the answer.
+/// Sends one request as raw bytes and returns the response.
 fn asked(data: &Path, question: &[u8]) -> String {
     let mut stream = UnixStream::connect(data.join("nacre.sock")).expect("it listens");
     stream.set_read_timeout(Some(WAIT)).expect("a timeout");
@@ -148,7 +148,7 @@ fn the_socket_is_the_server_s_users_and_bears_strangers() {
     }
     let answer = asked(&data, &vec![b'x'; 80 * 1_024]);
     assert!(answer.is_empty() || answer.contains("exceeds 65536 bytes"), "{answer}");
-    // Eight silent connections take all places for a while; the next one is refused with that
+    // Eight idle connections occupy all slots for a while, so the next one is rejected with that
     // reason.
     let connect = || UnixStream::connect(&path).expect("the backlog takes it");
     let silent: Vec<_> = (0..8).map(|_| connect()).collect();
@@ -271,7 +271,7 @@ fn who_was_told_what_and_acknowledged_it() {
     let last = one["tellings"].as_array().expect("tellings").last().expect("one").clone();
     assert_eq!((&last["what"], &last["outcome"]), (&json!("pushed"), &json!("acknowledged")));
     let other = told(deaf_id, &seen);
-    // If this took long, its push has failed meanwhile.
+    // If this was slow, its push has failed in the meantime.
     let is_open = other["state"] == "waiting" || other["state"] == "repeats";
     assert!(is_open, "{other}");
     let tellings = other["tellings"].as_array().expect("tellings");
@@ -318,7 +318,8 @@ fn listeners_of_a_config_and_what_they_had() {
     tool(&data, &["trace", "config", "nothing"]).says(1, "not found; 0 listeners");
 }
 
-/// Exit code and message for a directory that is missing, empty, damaged, of a stopped node.
+/// The exit code and message for each kind of directory: missing, empty, damaged, and that of a
+/// stopped node.
 type Sayings = [(i32, &'static str); 4];
 
 const NEEDS_A_NODE: Sayings = [(2, "not found"), (2, "start it"), (2, "start it"), (2, "start it")];
@@ -343,7 +344,7 @@ const COMMANDS: [(&[&str], &str, Sayings); 10] = [
     (&["verify"], "", [(2, "not found"), (2, "neither"), WRONG, (0, "fine")]),
 ];
 
-/// Exit code and a part of the message of each command on each kind of directory.
+/// Checks the exit code and part of the message of each command on each kind of directory.
 #[test]
 fn every_command_on_every_kind_of_directory() {
     let (missing, empty, damaged) = (scratch("missing"), scratch("empty"), scratch("damaged"));
@@ -370,7 +371,7 @@ fn every_command_on_every_kind_of_directory() {
         assert_eq!(to.exists(), exit == 0, "{number}");
     }
     assert!(!missing.exists(), "looking makes nothing");
-    // Another process holds the directory, and no socket answers.
+    // Another process has locked the directory, and nothing listens on the socket.
     let held = nacre::startup::data::DataDirectory::open(&stopped).expect("held");
     for arguments in [&["inspect"][..], &["verify"], &["user", "list"], &["inspect", "configs"]] {
         tool(&stopped, arguments).says(2, "in use by process");

@@ -74,7 +74,7 @@ fn a_service_is_of_one_kind() {
     assert_eq!((answer.1, answer.2), (400, 400), "{answer:?}");
 }
 
-/// Once a registration is answered, the instance is visible on every core.
+/// Once a registration is acknowledged, the instance is visible on every core.
 #[test]
 fn who_was_answered_finds_it() {
     let server = shared_server();

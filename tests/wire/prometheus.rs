@@ -149,15 +149,15 @@ fn the_console_has_a_port_of_its_own() {
     let main = server.http_port();
     assert_eq!(status_of(main, "/nacos/v3/console/server/state"), 200);
     assert_eq!(status_of(main, "/v3/console/server/state"), 200);
-    // It is free again after a kill and after a stop.
+    // The port can be bound again after a kill and after a stop.
     server.kill();
     server.start_again();
     assert_eq!(status_of(port, "/v3/console/server/state"), 200);
     assert!(server.terminate().success());
 }
 
-/// On the console's port, the console's switch protects what the clients' switch protects
-/// elsewhere.
+/// On the console's port, the console's auth setting protects the routes that the client auth
+/// setting protects elsewhere.
 #[test]
 fn the_console_s_port_is_guarded_by_its_switch() {
     let clients = ["-D", "nacos.core.auth.enabled=false"];

@@ -8,7 +8,7 @@ use nacre_testkit::server::Server;
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
-/// A first subscription is answered with the list, and the same list is pushed this much later: the
+/// A first subscription returns the list, and the same list is pushed after this delay, because the
 /// Python binding of the Rust SDK cannot handle a push during its next call.
 const REPEATS_AFTER: Duration = Duration::from_millis(500);
 /// A push counts as failed after 5 s and is repeated a second later.
@@ -115,7 +115,7 @@ fn an_ack_counts_for_its_connection_and_id_alone() {
     let (again, info) = subscriber.wait_service(WAIT, |_| true).unwrap();
     assert_eq!(addresses(&info), ["10.0.0.1:1"]);
     assert_ne!(again.request_id, push.request_id, "each attempt has an id of its own");
-    // A refusal counts as a failure too; the ack then ends the retries.
+    // An error response also counts as a failure. The ack then ends the retries.
     subscriber.refuse(&again).unwrap();
     let (third, _) = subscriber.wait_service(WAIT, |_| true).unwrap();
     subscriber.ack(&third).unwrap();
@@ -229,7 +229,7 @@ fn a_set_push_delay_delays_the_first_push_too() {
 fn what_was_answered_is_no_newer_than_what_is_pushed_next() {
     let server = shared_server();
     let (publisher, subscriber) = (client(&server), client(&server));
-    // A subscribe during changes: the answer is written before newer pushes, and no older push
+    // Subscribe during changes: the response is written before newer pushes, and no older push
     // follows it.
     for round in 0..20 {
         let service = service(&format!("push-race-{round}"));
@@ -256,7 +256,8 @@ fn what_was_answered_is_no_newer_than_what_is_pushed_next() {
     }
 }
 
-/// The clients that come and go, the services they publish, and the number of rounds.
+/// The numbers of connecting and disconnecting clients, of the services they publish, and of
+/// rounds.
 const CHURN_CLIENTS: usize = 24;
 const CHURN_SERVICES: usize = 8;
 const CHURN_ROUNDS: usize = 12;
@@ -273,7 +274,7 @@ fn after_churn_every_subscriber_has_the_live_set() {
             watcher.subscribe(service, "").unwrap();
         }
     }
-    // A fixed sequence, so that a failure is repeated.
+    // A fixed seed makes failures reproducible.
     let mut seed = 0x9e37_79b9_u32;
     let mut random = move |below: usize| {
         seed = seed.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);

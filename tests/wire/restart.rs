@@ -52,7 +52,8 @@ fn a_killed_server_pushes_nothing_and_starts_again_on_its_data() {
     assert!(after.last_ref_time > before.last_ref_time, "or listeners stay silent (15)");
 }
 
-/// Otherwise the instances of the last run are shown for a while, if they were there long enough.
+/// Deletes the instances file. Otherwise the instances of the previous run are listed for a while,
+/// if they existed long enough to be saved.
 fn forget_instances(server: &Server) {
     fs::remove_file(kept(server)).expect("remove the file of the last run");
 }
@@ -61,8 +62,8 @@ fn kept(server: &Server) -> PathBuf {
     server.home().join("data/instances")
 }
 
-/// Subscribers that come back before their providers are told the last list, also when the server
-/// was killed twice within the time that providers have.
+/// Subscribers that reconnect before their providers get the last known list, even if the server
+/// was killed twice within the providers' grace period.
 #[test]
 fn instances_of_two_short_runs_are_shown() {
     let mut server = Server::start();

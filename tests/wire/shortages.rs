@@ -42,7 +42,8 @@ fn at_the_limit_of_open_files_the_node_reports_it_and_keeps_working() {
     until_metric(&server, OPEN_FILES, (256 - served) as f64);
 }
 
-/// Ordinary writes are served, and a large one as soon as the uploads have gone.
+/// Asserts that ordinary writes are served, and that a large one succeeds once the uploads are
+/// dropped.
 fn assert_isolated(server: &Server, uploads: impl Sized) {
     until_metric(server, UPLOADS, 1.0);
     assert_eq!(publish(server, "other", "small", &"x".repeat(2_000)).status, 200);

@@ -1,5 +1,5 @@
 //! While the node starts (`grpc-protocol.md` 4 row 1, 6.2 step 3, 14), its port is closed. The
-//! checks behind the port are tested in this process.
+//! checks behind the port are tested in-process.
 
 use crate::wire::support::*;
 use nacre_client::envelope;
@@ -19,12 +19,12 @@ use nacre_testkit::server::Server;
 use std::net::TcpStream;
 use std::time::Instant;
 
-/// Observed starts: if the port opened too soon, nearly each of them would show it.
+/// The number of starts to observe. If the port opened too early, nearly every start would show it.
 const STARTS: usize = 5;
 
 const NOW: Now = Now { tick_ms: 1, unix_ms: 1_700_000_000_000 };
 
-/// The requests in these tests are answered before permissions are checked.
+/// The requests in these tests get a response before permissions are checked.
 const GATE: Gate<'static> = Gate::Denied(Denial::Forbidden);
 
 fn conn(slot: u32) -> ConnKey {
@@ -91,7 +91,8 @@ fn once_started_all_is_served() {
     assert!(answer_of(&shard, "ServerCheckRequest").is_none(), "the shard answers it");
 }
 
-/// After a refusal the Rust SDK does not try again for seconds, and Java for three seconds.
+/// After a rejection, the Rust SDK does not retry for several seconds, and Java not for three
+/// seconds.
 #[test]
 fn who_finds_the_port_open_is_served() {
     let mut server = Server::start();

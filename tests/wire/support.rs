@@ -1,4 +1,4 @@
-//! Shared helpers: servers, clients, metrics, and waits with a bound.
+//! Shared helpers: servers, clients, metrics, and waits with a timeout.
 
 use nacre_api::http_api::route::{Route, Verb};
 use nacre_client::{Answer, Client, ClientError, Profile, ServiceName};
@@ -13,8 +13,8 @@ pub use nacre_testkit::wait::{WAIT, until};
 /// How long a test waits to see that nothing arrives: six times what a push needs on a busy
 /// machine.
 pub const QUIET: Duration = Duration::from_millis(300);
-/// The server measures a delay in whole milliseconds, from the start of the turn that received the
-/// request. So a delayed message may arrive this much earlier.
+/// The server measures a delay in whole milliseconds from the start of the event-loop iteration
+/// that received the request, so a delayed message may arrive this much earlier.
 const GRAIN: Duration = Duration::from_millis(20);
 
 /// The built-in routes, and those of the AI registry without their copies for the console.
@@ -45,7 +45,7 @@ pub fn client(server: &Server) -> Client {
     client_as(server, Profile::default())
 }
 
-/// The same with another profile.
+/// Like [`client`], with another profile.
 pub fn client_as(server: &Server, profile: Profile) -> Client {
     let mut client = Client::connect(server.grpc_address(), profile).expect("connect");
     client.set_call_timeout(WAIT);
@@ -62,7 +62,7 @@ pub fn service(name: &str) -> ServiceName {
     ServiceName::public(name)
 }
 
-/// An answer's type, `resultCode` and `errorCode`, and its text.
+/// A response's type, `resultCode`, `errorCode` and message.
 pub fn outcome(answer: &Answer) -> (String, i64, i64, String) {
     let body = answer.json().expect("answers are JSON");
     let number = |key: &str| body[key].as_i64().expect("a number");
@@ -70,7 +70,7 @@ pub fn outcome(answer: &Answer) -> (String, i64, i64, String) {
     (answer.kind.clone(), number("resultCode"), number("errorCode"), text)
 }
 
-/// The same, as expected by a test.
+/// Builds the expected result of [`outcome`].
 pub fn wanted(kind: &str, result: i64, error: i64, text: &str) -> (String, i64, i64, String) {
     (kind.to_owned(), result, error, text.to_owned())
 }
@@ -108,8 +108,8 @@ pub fn settled(server: &Server, series: &str) -> f64 {
     last
 }
 
-/// A client that does not read for less than this stays connected: the server sends a detection
-/// request after 20 s of silence, and output held back ends a connection after 30 s.
+/// A client that stops reading for less than this stays connected: the server sends a detection
+/// request after 20 s of silence, and closes a connection whose output is blocked for 30 s.
 pub const SAFE_PAUSE: Duration = Duration::from_secs(19);
 
 /// Resumes reading on a client that has not read since `paused`. It must get the final state or,

@@ -1,5 +1,5 @@
-//! Switches over HTTP: shown, set, kept over a restart, and their effects (`ops.md` 8, `naming.md`
-//! 13).
+//! Switches over HTTP: reading, setting, persistence across restarts, and their effects (`ops.md`
+//! 8, `naming.md` 13).
 
 use crate::wire::support::*;
 use nacre_client::instance;
@@ -87,7 +87,7 @@ fn pushes_wait_while_they_are_switched_off_and_say_the_latest_then() {
     for port in 1..=3 {
         publisher.register(&service, &instance("10.0.0.1", port, &[])).unwrap();
     }
-    // Queries are still answered with the latest state.
+    // Queries still return the latest state.
     let info = client(&server).query(&service, "", false).unwrap();
     assert_eq!(info.hosts[0].port, 3);
     set(&server, "pushEnabled", "true");

@@ -33,7 +33,7 @@ fn values(run: &Run, name: &str) -> (u64, Duration) {
     (histogram.len(), Duration::from_nanos(histogram.max()))
 }
 
-/// Sends this many queries over gRPC and a tenth as many over HTTP, on connections of their own.
+/// Sends `count` queries over gRPC and a tenth as many over HTTP, on separate connections.
 fn query(server: &Server, count: usize) {
     for _ in 0..count / 10 {
         let client = client(server);

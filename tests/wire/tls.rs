@@ -13,7 +13,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-/// Asks with the real `curl`, which trusts these certificates' authority alone.
+/// Sends a request with the real `curl`, trusting only the authority of these certificates.
 fn curl(certificates: &Certificates, server: &Server, path: &str, more: &[&str]) -> Option<String> {
     let url = format!("https://localhost:{}{path}", server.http_port());
     let authority = certificates.path("authority");

@@ -1,4 +1,4 @@
-//! Runs the operators' commands on a server's data directory.
+//! Runs operator commands on a server's data directory.
 
 use nacre_testkit::server::{Directory, Server, binary};
 use serde_json::Value;
@@ -26,14 +26,14 @@ impl Said {
         json.unwrap_or_else(|error| panic!("{error}: {}", self.text))
     }
 
-    /// The text of a command that must succeed.
+    /// Asserts that the command succeeded, and returns its output.
     #[track_caller]
     pub fn fine(self) -> String {
         assert_eq!(self.exit, 0, "{}", self.text);
         self.text
     }
 
-    /// Asserts the exit code and a part of the text.
+    /// Asserts the exit code, and that the output contains `part`.
     #[track_caller]
     pub fn says(self, exit: i32, part: &str) {
         assert_eq!(self.exit, exit, "{}", self.text);
@@ -53,13 +53,13 @@ pub fn tool_with(data: &Path, arguments: &[&str], input: &str) -> Said {
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().expect("the command starts");
     let mut typed = child.stdin.take().expect("a pipe");
-    // A command that reads no input may have ended.
+    // A command that reads no input may already have exited.
     let _ = typed.write_all(input.as_bytes());
     drop(typed);
     Said::of(child.wait_with_output().expect("the command ends"))
 }
 
-/// The same without input.
+/// Like [`tool_with`], without input.
 pub fn tool(data: &Path, arguments: &[&str]) -> Said {
     tool_with(data, arguments, "")
 }

@@ -1,9 +1,9 @@
 //! Requests every handler of Nacos (`http-api.md` 14: 329 combinations of path, method and
-//! variant). Each is answered, switched off or protected as that list says, never an unexplained
+//! variant). Each is served, disabled or protected as that list specifies, and never an unexplained
 //! 404.
 //!
-//! The list is data beside this file, written from the specification and not from the server's
-//! routes.
+//! The list is a data file next to this one, written from the specification and not from the
+//! server's routes.
 
 use crate::wire::auth::Town;
 use nacre_testkit::http::Response;
@@ -55,7 +55,7 @@ impl Row {
     }
 }
 
-/// Whether this is the answer for a path or method without a handler.
+/// Whether this is the response for a path or method without a handler.
 fn is_bare(answer: &Response) -> bool {
     let text = answer.text_lossy();
     answer.status == 405
@@ -82,7 +82,7 @@ fn all_combinations_are_answered() {
             *statuses.entry(answer.status).or_default() += 1;
         }
     }
-    // Only the AI registry and the lookup of members are off.
+    // Only the AI registry and the member lookup are disabled.
     assert!(statuses[&200] > 150 && statuses[&501] < 30, "{statuses:?}");
 }
 
@@ -114,8 +114,8 @@ fn who_is_nobody_is_let_in_where_the_list_has_no_right() {
         for method in row.methods() {
             let answer = http.request(method, &row.target());
             let refused = answer.status == 403 && answer.text_lossy().contains("Code: 40");
-            // Open on purpose, although everything else requires a login: it says that a node is
-            // up.
+            // Deliberately public, although everything else requires a login: it reports that a
+            // node is up.
             let is_free = row.path.ends_with("/ns/ops/metrics");
             assert_eq!(refused, !is_free, "{method} {}: {}", row.target(), answer.text_lossy());
             walked += 1;

@@ -27,8 +27,8 @@ const ENDPOINTS: &str = "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoa
 const ROUTES: &str = "type.googleapis.com/envoy.config.route.v3.RouteConfiguration";
 const ENTRIES: &str = "networking.istio.io/v1/ServiceEntry";
 
-/// What istiod asks a source of configurations for when it starts (Istio of August 2026). It serves
-/// nobody before it has an answer for each.
+/// The types that istiod requests from a config source at startup (Istio of August 2026). It serves
+/// no clients until it has a response for each.
 const ISTIOD: [&str; 16] = [
     "core/v1alpha1/MeshConfig",
     "security.istio.io/v1/AuthorizationPolicy",
@@ -84,12 +84,12 @@ impl<R: Message + Default> Stream<R> {
 }
 
 impl Stream<DiscoveryResponse> {
-    /// Asks for resources by name; for all without names.
+    /// Requests resources by name, or all of them if `names` is empty.
     fn ask(&mut self, type_url: &str, names: &[&str]) {
         self.send(&request(type_url, names));
     }
 
-    /// Accepts a response.
+    /// Acknowledges a response.
     fn accept(&mut self, response: &DiscoveryResponse, names: &[&str]) {
         self.send(&DiscoveryRequest {
             version_info: response.version_info.clone(),
@@ -107,7 +107,7 @@ fn request(type_url: &str, names: &[&str]) -> DiscoveryRequest {
     }
 }
 
-/// Nobody listens where the instances of these tests are.
+/// Disables health checks, because nothing listens at the addresses of these tests' instances.
 const UNCHECKED: &str = "/nacos/v1/ns/operator/switches?entry=check&value=false";
 
 fn server() -> Server {
@@ -173,7 +173,7 @@ fn a_proxy_gets_all_clusters_and_then_the_endpoints_it_asks_for() {
     let told = stream.next();
     assert_eq!(endpoints(&told), Seen::from([(orders.clone(), vec![(8080, 2)])]));
     stream.accept(&told, &[&orders]);
-    // Only what was asked for, and only what has changed.
+    // Only requested resources are sent, and only if they have changed.
     register(&server, "users", 9091, "");
     register(&server, "orders", 8081, "");
     let told = stream.next();
@@ -242,7 +242,8 @@ fn a_restart_changes_nothing_for_a_proxy() {
         first = stream.next();
     }
     let of = &first.resources[0];
-    // Of a service whose instances come back later, as far as the server knows.
+    // As far as the server knows, the second cluster belongs to a service whose instances will
+    // re-register later.
     let known = [(of.name.clone(), of.version.clone()), (cluster_of("late", 80), "1".to_owned())];
     server.kill();
     server.start_again();
@@ -328,7 +329,7 @@ fn istiod_gets_service_entries_and_empty_lists_of_all_else() {
     let server = server();
     register(&server, "user_api", 8080, "&metadata=protocol%3Dgrpc%2Cversion%3Dv1");
     let mut stream: Stream<DiscoveryResponse> = Stream::open(&server, WHOLE);
-    // All at once, with a nonce from nowhere in each.
+    // Send all requests at once, each with a made-up nonce.
     for of in ISTIOD {
         let first = DiscoveryRequest { response_nonce: "now".to_owned(), ..request(of, &[]) };
         stream.send(&first);
@@ -399,7 +400,7 @@ fn a_stream_needs_a_login_and_shows_what_its_user_may_read() {
     stream.accept(&response, &[]);
     stream.ask(ENDPOINTS, &[&of("prod"), &of("dev")]);
     assert_eq!(endpoints(&stream.next()).into_keys().collect::<Vec<_>>(), [of("dev")]);
-    // A new right shows without a change of the service.
+    // A new permission takes effect without a change of the service.
     town.must("POST", "/nacos/v3/auth/permission", "role=of-dev&resource=prod:*:*&action=r");
     let mut told = (stream.next(), stream.next());
     if told.0.type_url != CLUSTERS {
@@ -453,7 +454,7 @@ fn listed_networks_read_listed_namespaces_without_credentials() {
     assert!(subscribe(&unlisted, &[]).status().starts_with("16 "));
 }
 
-/// Where the routes of a response lead, in order.
+/// The target clusters of a response's routes, in order.
 fn targets(response: &DiscoveryResponse) -> Vec<String> {
     let any = &response.resources[0];
     let routes = RouteConfiguration::decode(&any.value[..]).expect("routes");

@@ -56,7 +56,7 @@ fn slow_watchers_share_a_large_config_and_get_its_latest_content() {
     assert_eq!(metric(&server, REJECTED), 0.0);
 }
 
-/// Together the updates exceed what one connection may have waiting.
+/// Together the updates exceed the send backlog limit of one connection.
 #[test]
 fn the_watchers_of_one_connection_take_turns() {
     let (server, latest) = (limited_server(), content(2, MB));
